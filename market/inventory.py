@@ -24,6 +24,7 @@ ACCOUNTS: Final = "accounts.db"
 LISTED: Final = (
     ACCOUNTS,
     "tariffs/????-??-??.yaml",
+    "tariffs/admissions.json",
     "tariffs/corrections.json",
     "tariffs/rounds.json",
     "tariffs/spot/????-??-??.*",

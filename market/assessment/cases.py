@@ -15,8 +15,8 @@ from market.assessment.invoices import Outcome, join_outcomes
 from market.assessment.months import StoredMonth
 from market.assessment.simulation import KINDS, Simulation
 from market.assessment.workers import Task, Workers, in_words
-from market.billing.home_tariffs import TariffChoices
 from market.meter_files.large.parsing import Progress
+from market.tariffs.home_choices import TariffChoices
 
 FEW_HOME_DAYS: Final = 20_000
 """With fewer days of homes and no batteries, starting worker processes takes longer than the work itself."""

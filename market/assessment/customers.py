@@ -12,7 +12,6 @@ import numpy as np
 from msgspec import structs
 
 from market.assessment.readings import MeterReadings, PairedSlots
-from market.billing.home_tariffs import MAIN_TARIFF, TariffChoices
 from market.meter_files.large.parsing import MAX_HOMES
 from market.meter_files.meter_ids import ungrouped
 from market.meter_files.tables.numbers import GAPS
@@ -21,6 +20,7 @@ from market.office.cells import SCIENTIFIC, CellProblem, read_id, read_text, rou
 from market.office.customers.home_cells import read_connection_kw
 from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read_home_table
 from market.office.customers.tariff_cells import TARIFF_COLUMNS, read_tariff_cells
+from market.tariffs.home_choices import MAIN_TARIFF, TariffChoices
 from market.tariffs.tariff import Tariff
 
 METER_COLUMNS: Final = ("meter", "feed_in_meter")
@@ -192,7 +192,7 @@ def _add_row(customers: CustomerList, row: Row) -> str:
         if meter and connection_kw:
             customers.connections_kw[meter] = connection_kw
     customers.homes[main] = earlier or feed_in
-    customers.choices[main] = read_tariff_cells(row.cells, customers.choices.get(main, ()), None)
+    customers.choices[main] = read_tariff_cells(row.cells, customers.choices.get(main, ()))
     return main
 
 

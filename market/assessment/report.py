@@ -40,7 +40,7 @@ from market.assessment.readings import MeterReadings
 from market.assessment.simulation import BATTERIES_ALONE, TODAY
 from market.assessment.tariff_groups import tariff_name_of
 from market.assessment.workers import Workers
-from market.billing.home_tariffs import TariffChoices, stays_outside
+from market.billing.home_tariffs import decide_admission, stays_outside
 from market.meter_files.findings import FileWarning
 from market.meter_files.large.checking import MAX_WARNINGS
 from market.office.customers.home_table import write_table
@@ -48,6 +48,7 @@ from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
 from market.simulation.replay.town import replay_settings, replay_tariff
 from market.tariffs.cautions import Caution
 from market.tariffs.files import read_tariff
+from market.tariffs.home_choices import TariffChoices
 from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import require_cents
 from market.units import WH_PER_KWH
@@ -243,11 +244,13 @@ def _tariffs(
 ) -> list[TariffFigures]:
     if not choices:
         return []
+    admission = decide_admission(tariff, choices.values(), last_day, is_peer_to_peer=False)
+    admitted = tariff.with_admissions([admission])
     homes, outside = Counter[str](), Counter[str]()
     for own, count in Counter(choices.get(meter, ()) for meter in meters).items():
         name = tariff_name_of(tariff, own)
         homes[name] += count
-        outside[name] += count * stays_outside(tariff, own, last_day)
+        outside[name] += count * stays_outside(admitted, own, last_day)
     return figures_by_tariff(outcomes, homes, outside)
 
 

@@ -19,11 +19,11 @@ from market.assessment.tariff_groups import TariffGroups
 from market.billing.bills.array_bills import PeriodTerms, in_blocks, map_arrays, period_terms, sum_up_arrays
 from market.billing.bills.exact_array import Operand
 from market.billing.bills.itemised import itemise_homes
-from market.billing.home_tariffs import TariffChoices
 from market.local_time import Ints
 from market.simulation.replay.periods import planned_period
 from market.simulation.replay.town import replay_settings, replay_tariff
 from market.storage.settings import MarketKind
+from market.tariffs.home_choices import TariffChoices
 
 TODAY: Final = "today"
 BATTERIES_ALONE: Final = "batteries without a market"
@@ -57,19 +57,28 @@ class Simulation:
             month = month.of_area(self.area)
         self.folder.mkdir()
         if not self.battery_kwh:
-            return self._as_they_are(month, on_day)
+            return self._without_batteries(month, on_day)
         if not month.has_surplus.any():  # nobody gets a battery
-            outcomes = self._as_they_are(month, on_day)
+            outcomes = self._without_batteries(month, on_day)
             return [outcome._replace(case=WITH_BATTERIES[outcome.case]) for outcome in outcomes]
         return [outcome for kind in self.kinds for outcome in self._with_batteries(month, kind, on_day)]
 
-    def _as_they_are(self, month: Month, on_day: Callable[[], None]) -> list[Outcome]:
+    def _without_batteries(self, month: Month, on_day: Callable[[], None]) -> list[Outcome]:
+        if not any(choice.name for own in self.choices.values() for choice in own):
+            return self._as_they_are(month, self.kinds, on_day)
+        # The two kinds of market admit different tariffs.
+        return [outcome for kind in self.kinds for outcome in self._as_they_are(month, [kind], on_day)]
+
+    def _as_they_are(
+        self, month: Month, kinds: Sequence[MarketKind], on_day: Callable[[], None]
+    ) -> list[Outcome]:
         settings = {kind: replay_settings(month.calendar, kind) for kind in KINDS}
         tariff = replay_tariff(self.tariff, self.folder, month.days, settings["sharing"])
-        groups = TariffGroups(month, tariff, self.choices)
+        groups = TariffGroups(month, tariff, self.choices, kinds[0])
+        tariff = groups.market_tariff
         in_market = groups.in_market()
         market = MeterMarket(in_market, tariff, settings["peer-to-peer"])
-        cases = [TODAY, *self.kinds] if "sharing" in self.kinds else self.kinds
+        cases = [TODAY, *kinds] if "sharing" in kinds else kinds
         invoices = {case: MonthInvoices(month, groups) for case in cases}
         for day in month.days:
             places = month.places(day)
@@ -81,7 +90,7 @@ class Simulation:
                 _add_without_market(invoices[TODAY], places, real_wh)
             feed_in_nano_per_wh = groups.own_feed_in_nano_per_wh(day)
             plan_nano_per_wh = market.plan_nano_per_wh(day, feed_in_nano_per_wh)
-            for kind in self.kinds:
+            for kind in kinds:
                 # Each area has its own session prices, so the period has none.
                 period = planned_period(
                     tariff, settings[kind], day, np.zeros(0, dtype=np.int64), feed_in_nano_per_wh
@@ -104,7 +113,8 @@ class Simulation:
 
         settings = replay_settings(month.calendar, kind)
         tariff = replay_tariff(self.tariff, self.folder, month.days, settings)
-        groups = TariffGroups(month, tariff, self.choices)
+        groups = TariffGroups(month, tariff, self.choices, kind)
+        tariff = groups.market_tariff
         inside = groups.in_market()
         days = BatteryMarket(inside, self.tariff, kind, self.battery_kwh, self.folder / kind).days()
         alone, in_market = MonthInvoices(month, groups), MonthInvoices(month, groups)
@@ -114,7 +124,8 @@ class Simulation:
             outside_wh = month.day(lived.day).net_wh - inside.day(lived.day).net_wh
             _add_without_market(alone, places, lived.alone_wh + outside_wh)
             period = lived.period
-            if (feed_in_nano_per_wh := groups.own_feed_in_nano_per_wh(lived.day)) is not None:
+            if not groups.is_uniform:  # the batteries' market knows no home's own prices
+                feed_in_nano_per_wh = groups.own_feed_in_nano_per_wh(lived.day)
                 plan_nano_per_wh = np.array(period.plan_nano_per_wh or (), dtype=np.int64)
                 period = planned_period(tariff, settings, lived.day, plan_nano_per_wh, feed_in_nano_per_wh)
             energy = HomeSlot(lived.metered_wh, lived.trades)  # type: ignore[arg-type]

@@ -8,9 +8,11 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from market.assessment.months import Month
-from market.billing.home_tariffs import TariffChoices, highest_own_feed_in, own_tariff, stays_outside
+from market.billing.home_tariffs import decide_admission, highest_own_feed_in, own_tariff, stays_outside
 from market.local_time import Ints
 from market.simulation.replay.town import DAYS_BEFORE
+from market.storage.settings import MarketKind
+from market.tariffs.home_choices import TariffChoices
 from market.tariffs.tariff import Tariff
 
 Rows = slice | Ints
@@ -38,12 +40,19 @@ class TariffGroups:
     is_uniform : whether all homes have the prices that the ledger has
     """
 
-    def __init__(self, month: Month, tariff: Tariff, choices: Mapping[str, TariffChoices]) -> None:
-        self.market_tariff: Final = tariff
+    def __init__(
+        self, month: Month, tariff: Tariff, choices: Mapping[str, TariffChoices], kind: MarketKind
+    ) -> None:
         self._month = month
         numbers: dict[TariffChoices, int] = {}
         own = (choices.get(meter, ()) for meter in month.meters)
         self.of_home: Final = np.array([numbers.setdefault(each, len(numbers)) for each in own])
+        self._days = [month.days[0] + timedelta(days=more) for more in range(-DAYS_BEFORE, len(month.days))]
+        admissions = [
+            decide_admission(tariff, numbers, day, is_peer_to_peer=kind == "peer-to-peer")
+            for day in (self._days if tariff.tariffs or any(numbers) else ())
+        ]
+        self.market_tariff: Final = tariff.with_admissions(admissions)
         first, last = month.days[0], month.days[-1]
         self.groups: Final = [Group(each, own_tariff(tariff, each, first, last)) for each in numbers]
         self.is_uniform: Final = not tariff.tariffs and not any(numbers)
@@ -65,7 +74,7 @@ class TariffGroups:
     def in_market(self) -> Month:
         """Return the month as the market sees it, in which a home has no energy while it stays outside."""
         month = self._month
-        days = [month.days[0] + timedelta(days=more) for more in range(-DAYS_BEFORE, len(month.days))]
+        days = self._days
         is_outside = np.array(
             [[stays_outside(self.market_tariff, group.choices, day) for day in days] for group in self.groups]
         )

@@ -34,6 +34,7 @@ from identity.digests import agent_id
 from identity.errors import IdentityError
 from identity.existence.receipts import reading_digest
 from market.backup.archive import BackupError, MarketDescription
+from market.backup.lost_admissions import possible_admissions
 from market.backup.lost_invoices import require_at_least
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
@@ -45,7 +46,7 @@ from market.service.renewal import KeyRenewal, RenewalResult, homes_with_keys, o
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.refusals import ChangeRefused
-from market.tariffs.sealed import digest_of, seal
+from market.tariffs.sealed import as_admitted, digest_of, seal
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
@@ -309,7 +310,7 @@ async def _match_day(
     leavers: Mapping[str, _Leaver],
 ) -> None:
     day = local_time(period.slot_start_s, town.settings.zone).date()
-    if missed.other_tariff is None and not _keep_prices(town, day, period):
+    if missed.other_tariff is None and not _keep_prices(town, records, day, period):
         missed.other_tariff = day
     if period.end_s <= missed.now_s:
         asked = PageOfPeriod(organisation=period.organisation, slot_start_s=period.slot_start_s, limit=1_000)
@@ -332,7 +333,7 @@ async def _match_day(
                 leaver.has_stayed |= day > (leaver.until or date.max) and bill.digest not in known
 
 
-def _keep_prices(town: Town, day: date, period: Period) -> bool:
+def _keep_prices(town: Town, records: Records, day: date, period: Period) -> bool:
     """Store the tariff and prices of a day that the old machine opened; tell whether the tariff is known.
 
     Spot prices become provisional again, so the service asks their source once more.
@@ -348,10 +349,13 @@ def _keep_prices(town: Town, day: date, period: Period) -> bool:
     if is_newest and stated is not None and stated.valid_from <= day:
         # Up to release 0.10.0, a day was opened without the default of this field.
         candidates += [stated, msgspec.structs.replace(stated, bill_both_registers=msgspec.UNSET)]
-    for tariff in candidates:
-        if tariff is not None and _may_be_of(tariff, day, period):
+    terms = ((it, each) for it in candidates if it for each in possible_admissions(town, records, it, day))
+    for tariff, admission in terms:
+        if _may_be_of(as_admitted(tariff, admission), day, period):
             if tariff != kept:
                 town.tariffs.add(tariff, day)
+            if admission:
+                town.tariffs.admit(admission, day)
             if tariff.spot is not None and tariff.follows_spot(day) and town.spot_prices.of_day(day) is None:
                 fallback = np.full(
                     len(quarters_of(day, town.settings.zone)), tariff.spot.fallback_nano_per_wh

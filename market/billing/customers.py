@@ -13,9 +13,10 @@ from stdnum.exceptions import InvalidChecksum, ValidationError
 
 from chaincode.api import Record
 from market.billing.bills.key import BillingError
-from market.billing.choices import Choices, require_order
-from market.billing.home_tariffs import Repricing, TariffChoices
+from market.billing.home_tariffs import Repricing
 from market.billing.vat import require_treatments
+from market.tariffs.choices import Choices, require_order
+from market.tariffs.home_choices import TariffChoices
 from wattloom.form import FieldError, WrongField
 from wattloom.messages import Message
 from wattloom.yaml_form import read_form

@@ -1,57 +1,21 @@
-"""A home's own tariff: its choice among the named tariffs, its feed-in price, and whether it takes part."""
+"""A home's own tariff, which follows from its choices, and whether it takes part in the market."""
 
 from collections.abc import Iterable, Sequence
 from datetime import date
-from decimal import Decimal
 from functools import lru_cache
-from typing import Annotated, Final
 
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from chaincode.api import Record
-from market.billing.choices import Choice
-from market.tariffs.charges import CENT_PER_KWH, Rate, whole_units
+from market.tariffs.admission import Admission, Outside
+from market.tariffs.charges import Rate
 from market.tariffs.history import joined_tariffs
-from market.tariffs.narrowest import ends_sharing
+from market.tariffs.home_choices import MAIN_TARIFF, TariffChoice, choice_on, choices_between
+from market.tariffs.narrowest import ends_sharing, is_above_middle, reason_in_prices
 from market.tariffs.tariff import NoPrice, Tariff
 from wattloom.form import WrongField
 from wattloom.messages import Message, Remedy
-
-HIGHEST_FEED_IN_CENTS: Final = 1_000
-
-
-class TariffChoice(Choice, frozen=True, kw_only=True):
-    """A home's prices from the day `since` on (None: always).
-
-    Fields
-    ------
-    name : one of the tariff file's `tariffs`; empty for the main tariff
-    feed_in_cents_per_kwh : replaces the feed-in prices of that tariff
-    shares : false if the home stays outside the market
-    """
-
-    name: Annotated[str, Meta(max_length=60)] = ""
-    feed_in_cents_per_kwh: Decimal | UnsetType = UNSET
-    shares: bool | UnsetType = UNSET
-
-    def __post_init__(self) -> None:  # unlike other choices, it may begin on any day
-        if (cents := self.feed_in_cents_per_kwh) is not UNSET:
-            whole_units("feed_in_cents_per_kwh", cents, per_unit=CENT_PER_KWH, highest=HIGHEST_FEED_IN_CENTS)
-            if cents < 0:
-                raise WrongField(
-                    "feed_in_cents_per_kwh", Message("is %(cents)s; write 0 or more", cents=cents)
-                )
-
-    @property
-    def feed_in_nano_per_wh(self) -> int | None:
-        """The home's own feed-in price; None if it has that of its tariff."""
-        cents = self.feed_in_cents_per_kwh
-        return None if cents is UNSET else int(cents * CENT_PER_KWH)
-
-    def with_usual_feed_in(self) -> "TariffChoice":
-        """Return the same choice with the feed-in price of its tariff."""
-        return replace(self, feed_in_cents_per_kwh=UNSET)
 
 
 class Repricing(Record, frozen=True, kw_only=True):
@@ -59,34 +23,6 @@ class Repricing(Record, frozen=True, kw_only=True):
 
     entered_on: date
     first: date
-
-
-TariffChoices = Annotated[tuple[TariffChoice, ...], Meta(max_length=100)]
-"""In the order of their days."""
-
-MAIN_TARIFF: Final = TariffChoice()
-
-
-def choice_on(choices: Sequence[TariffChoice] | UnsetType, day: date) -> TariffChoice:
-    """Return the choice that applies on a day, without its date."""
-    found = next((each for each in reversed(choices or ()) if (each.since or day) <= day), MAIN_TARIFF)
-    return replace(found, since=None)
-
-
-def first_difference(
-    one: Sequence[TariffChoice] | UnsetType, other: Sequence[TariffChoice] | UnsetType
-) -> date | None:
-    """Return the first day on which two lists of choices differ; `date.min` if they always have."""
-    days = sorted({each.since or date.min for each in (*(one or ()), *(other or ()))})
-    return next((day for day in days if choice_on(one, day) != choice_on(other, day)), None)
-
-
-def choices_between(
-    choices: Sequence[TariffChoice] | UnsetType, first: date, last: date
-) -> tuple[TariffChoice, ...]:
-    """Return the choices that apply from `first` to `last`; only the later ones have a date."""
-    later = (each for each in choices or () if first < (each.since or first) <= last)
-    return choice_on(choices, first), *later
 
 
 def own_tariff(
@@ -125,20 +61,80 @@ def _with_choice(tariff: Tariff, choice: TariffChoice) -> Tariff:
 
 
 def stays_outside(tariff: Tariff, choices: Sequence[TariffChoice] | UnsetType, day: date) -> bool:
-    """Tell whether a home takes no part in sharing and trading on a day.
+    """Tell whether a home takes no part in sharing and trading on a day."""
+    return why_outside(tariff, choices, day) is not None
 
-    That is so by its own choice or its tariff's, if its feed-in price would end its neighbours' sharing, and
-    while its tariff is unknown.
+
+def why_outside(tariff: Tariff, choices: Sequence[TariffChoice] | UnsetType, day: date) -> Outside | None:
+    """Return why a home takes no part in sharing and trading on a day; None if it takes part.
+
+    A day without an admission was opened by release 0.11.0 or earlier, which admitted any prices that left
+    something to share.
     """
     choice = choice_on(choices, day)
     if choice.shares is False:
-        return True
-    if choice.name:
-        named = tariff.find(choice.name)
-        if named is None or not named.shares_on(day):
-            return True
+        return Outside.CHOICE
+    if choice.name and (reason := _why_tariff_is_outside(tariff, choice.name, day)):
+        return reason
     price = choice.feed_in_nano_per_wh
-    return price is not None and ends_sharing(tariff, day, price)
+    if price is None:
+        return None
+    if ends_sharing(tariff, day, price):
+        return Outside.ENDS_SHARING
+    if choice.shares is UNSET and tariff.admission_on(day) and is_above_middle(tariff, day, price):
+        return Outside.OWN_FEED_IN
+    return None
+
+
+def _why_tariff_is_outside(tariff: Tariff, name: str, day: date) -> Outside | None:
+    named = tariff.find(name)
+    if named is None:
+        return Outside.UNKNOWN
+    admission = tariff.admission_on(day)
+    if admission and (reason := admission.outside.get(name.casefold())):
+        return reason
+    if admission and name.casefold() in admission.unused:
+        return None
+    if not named.shares_on(day):
+        return Outside.TARIFF
+    if admission and not named.narrows(day):  # it was added after the day was opened
+        return reason_in_prices(tariff, name, day, is_peer_to_peer=admission.is_peer_to_peer)
+    return None
+
+
+def decide_admission(
+    tariff: Tariff, homes: Iterable[Sequence[TariffChoice]], day: date, *, is_peer_to_peer: bool
+) -> Admission:
+    """Decide whose prices count for a day. `tariff` is as stated, and `homes` has each home's choices."""
+    outside = {}
+    unused = set[str]()
+    for named in tariff.tariffs or ():
+        reason = None
+        if named.shares is UNSET:
+            reason = reason_in_prices(tariff, named.name, day, is_peer_to_peer=is_peer_to_peer)
+        if reason:
+            outside[named.name.casefold()] = reason
+        elif named.shares is not False:
+            unused.add(named.name.casefold())
+    admission = Admission(
+        valid_from=day,
+        valid_until=day,
+        is_peer_to_peer=is_peer_to_peer,
+        outside=outside,
+        unused=frozenset(unused),
+    )
+
+    # A tariff counts if one of its homes takes part beside the main tariff's homes.
+    choices = [[each] for each in {choice_on(own, day) for own in homes}]
+    used = set[str]()
+    for name in unused:
+        beside_main = tariff.with_admissions([replace(admission, unused=admission.unused - {name})])
+        its_homes = (own for own in choices if own[0].name.casefold() == name)
+        if not all(stays_outside(beside_main, own, day) for own in its_homes):
+            used.add(name)
+    admission = replace(admission, unused=admission.unused - used)
+    own_feed_in = highest_own_feed_in(tariff.with_admissions([admission]), choices, day)
+    return replace(admission, own_feed_in_nano_per_wh=own_feed_in)
 
 
 def highest_own_feed_in(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from msgspec import UnsetType
 
-from market.billing.choices import Choice, chosen, require_order
+from market.tariffs.choices import Choice, chosen, require_order
 from market.translation import later
 from wattloom.form import WrongField
 from wattloom.messages import Message

@@ -14,15 +14,17 @@ import numpy as np
 import typer
 from msgspec.structs import replace
 
+from market.billing.home_tariffs import decide_admission
 from market.commands import meter_file_options as options
 from market.local_time import day_after, day_start_s, local_time
 from market.meter_files.curves.plausibility import parse_connections
 from market.meter_files.meter_file import NO_REGISTERS
 from market.simulation.sample_homes.billed_energy import alone, two_way_wh
 from market.simulation.sample_homes.measurements import MeasuredHome, read_homes
-from market.tariffs.cautions import coarse_peak_caution, current_cautions
+from market.tariffs.cautions import coarse_peak_caution, current_cautions, nearest_day
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.files import published_name, published_names, read_tariff
+from market.tariffs.home_choices import TariffChoice
 from market.tariffs.invoice_lines import Invoice, InvoiceLine, make_invoice
 from market.tariffs.marketable import require_marketable, times_without_gain
 from market.tariffs.mistakes import doubts, ends_soon, spot_unit_doubts
@@ -123,7 +125,11 @@ def check(
         with closing(market.records()) as records:
             narrowing = narrowing_in(market, records, found, today)
     elif found.tariffs:
-        narrowing = find_narrowing(found, today, spot_prices_in_files(found))
+        # Without a market, each tariff is taken to have a home.
+        day = nearest_day(found, today)
+        homes = [[TariffChoice(name=each.name)] for each in found.tariffs]
+        admission = decide_admission(found, homes, day, is_peer_to_peer=False)
+        narrowing = find_narrowing(found.with_admissions([admission]), day, spot_prices_in_files(found))
     if replaces is not None:
         found.require_same_past(_read_earlier(replaces), until=datetime.now(found.zone).date())
     spot, spot_warnings = _check_spot(found)

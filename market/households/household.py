@@ -14,6 +14,7 @@ from market.households.appliances import Appliance
 from market.households.consent import ON_JOINING, Consent, Purpose
 from market.households.devices import CarWish, HeatPump, HomeCar
 from market.households.kinds import KINDS
+from market.tariffs.home_choices import TariffChoices
 
 
 class HomeBattery(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -100,6 +101,8 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     trades_from : its agent makes no trades for days before this one; its surplus is still shared
     outside_from : from this day on, its tariff keeps it out of sharing and trading. The service copies this
         from the customer; left out of JSON if unset
+    inherited_tariffs : the prices that a move gave it, which hold until it has a stored customer; left out of
+        JSON if unset
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
     orders_follow_sharing : those orders are priced no worse than sharing is expected to be. Unset, they keep
         the fixed price of release 0.4.0, so that an upgrade changes no bill
@@ -133,6 +136,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     orders_follow_sharing: bool | UnsetType = UNSET
     resident_since: date | UnsetType = UNSET
     outside_from: date | UnsetType = UNSET
+    inherited_tariffs: TariffChoices | UnsetType = UNSET
 
     @property
     def export_limit_w(self) -> float:

@@ -165,6 +165,7 @@ KINDS: Final = (
     Kind("ledger", "FORMAT", _json),
     Kind("ledger/tls", r".+\.(key|pem)", _pem),
     Kind("tariffs", rf"{DAY}\.yaml", lambda town, file: town.tariffs.of_day(date.fromisoformat(file.stem))),
+    Kind("tariffs", r"admissions\.json", lambda town, _: town.tariffs.admissions()),
     Kind("tariffs", r"corrections\.json", lambda town, _: read_corrections(town.path)),
     Kind("tariffs", r"rounds\.json", lambda town, _: read_rounds(town.path)),
     Kind("tariffs/spot", rf"{DAY}(\.provisional|\.pending|\.late)?\.csv", _spot_prices),

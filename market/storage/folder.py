@@ -299,8 +299,9 @@ class Town:
 
     def tariff(self, *, before: date = date.max) -> Tariff:
         """Return the tariff in force, ignoring those that begin from `before` on. May raise `TariffError`."""
-        tariff = (self.tariffs.joined(before=before) or self.stated_tariff()).with_spot(self.spot_prices)
-        return tariff.taxed_as_on(before - timedelta(days=1))
+        history = self.tariffs
+        tariff = history.joined(before=before) or self.stated_tariff().with_admissions(history.admissions())
+        return tariff.with_spot(self.spot_prices).taxed_as_on(before - timedelta(days=1))
 
     def with_later_tariffs(self, tariff: Tariff) -> Tariff:
         """Add the named tariffs that came later to a past tariff, because a home may get one afterwards."""

@@ -27,7 +27,6 @@ from market.billing.bills.proof import (
 )
 from market.billing.bills.split_proof import SplitProof, split_bill_key
 from market.billing.bills.statement import Statement
-from market.billing.home_tariffs import MAIN_TARIFF, TariffChoice, choices_between
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.off_ledger_days import OUTSIDE
@@ -35,7 +34,8 @@ from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.storage.folder import Town
 from market.storage.price_corrections import read_corrections
-from market.tariffs.sealed import seal
+from market.tariffs.home_choices import MAIN_TARIFF, TariffChoice, choices_between
+from market.tariffs.sealed import as_admitted, seal
 from market.tariffs.spot import SpotPrices
 from market.tariffs.tariff import Tariff
 from network.client import AsyncClient, Client, ClientError, NotAnswered, Refused, whole
@@ -65,7 +65,9 @@ LINEAGE_KEPT: Final = Task(
 
 def sealed_tariff(town: Town, day: date, spot: SpotPrices | None) -> str:
     """Return a day's tariff, with any `spot` prices, as the text whose hash the ledger keeps."""
-    return seal((town.tariffs.of_day(day) or town.stated_tariff()).with_spot(spot), day)
+    tariff = town.tariffs.of_day(day) or town.stated_tariff()
+    admission = next((each for each in town.tariffs.admissions() if each.covers(day.toordinal())), None)
+    return seal(as_admitted(tariff, admission).with_spot(spot), day)
 
 
 def prove_bills(

@@ -236,7 +236,8 @@ class NamedTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     Fields
     ------
     name : the name by which homes choose it
-    shares : with `false`, its homes stay outside the market, and its prices do not narrow the market's
+    shares : with `false`, its homes stay outside the market. With `true`, they take part even if its prices
+        would keep them outside
     outside, added_on : set in a market's history, to the days on which it did not share, and to the first day
         that was opened with it
     """

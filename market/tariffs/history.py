@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from identity import files
 from market import inventory
 from market.local_time import local_time
+from market.tariffs.admission import Admission, with_day
 from market.tariffs.charges import NamedTariff
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import ALL_LINES, LINES, Tariff, TariffError
@@ -28,6 +29,8 @@ from wattloom.form import MAX_FILE_BYTES
 from wattloom.messages import Message, Remedy, prefixed
 
 DAY: Final = timedelta(days=1)
+
+ADMISSIONS: Final = "admissions.json"
 
 FIRST_LINE, LAST_LINE = b"# A market's copy of a tariff. Keep its last line.\n", b"# end of the copy"
 """Markers that reveal a truncated copy, which could otherwise be valid YAML with fewer charges. Copies from
@@ -102,7 +105,24 @@ class TariffHistory:
             return None
         starts = [days[0], *(first for first in days[1:] if first < before)]
         oldest, *later = [((replaced or {}).get(first) or self._read(first), first) for first in starts]
-        return joined_tariffs(oldest[0], later)
+        return joined_tariffs(oldest[0], later).with_admissions(self.admissions())
+
+    def admissions(self) -> list[Admission]:
+        """Return whose prices counted on the days that were opened, in order."""
+        file = self.path / ADMISSIONS
+        try:
+            return msgspec.json.decode(file.read_bytes(), type=list[Admission])
+        except FileNotFoundError:
+            inventory.require(file, TariffError)
+            return []
+        except msgspec.DecodeError as error:
+            raise TariffError("%(file)s: is damaged; restore it from a backup", file=file) from error
+
+    def admit(self, admission: Admission, day: date) -> None:
+        """Store the admission of a day, before the day is opened with it."""
+        files.make_folder(self.path)
+        content = msgspec.json.encode(with_day(self.admissions(), admission, day), order="deterministic")
+        inventory.write(self.path / ADMISSIONS, content, mode=files.PUBLIC)
 
     def _read(self, first: date) -> Tariff:
         inventory.require(file := self._file(first), TariffError)

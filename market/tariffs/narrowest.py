@@ -5,16 +5,18 @@ suits every home, so nobody loses by local energy, and the utility pays no subsi
 """
 
 from collections.abc import Sequence
-from dataclasses import fields
+from dataclasses import fields, replace
 from datetime import date
 from functools import lru_cache
 
 import numpy as np
 
 from market.local_time import Ints
-from market.tariffs.spot import quarters_of
+from market.tariffs.admission import Outside
+from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.tariffs.times import Calendar
+from wattloom import DAY_S
 
 
 def narrowest_prices(
@@ -85,3 +87,45 @@ def ends_sharing(tariff: Tariff, day: date, feed_in_nano_per_wh: int) -> bool:
     if feed_in_nano_per_wh <= prices.feed_in.min():
         return False
     return bool(2 * (useful <= feed_in_nano_per_wh).sum() >= useful.size)
+
+
+def week_of(tariff: Tariff, day: date) -> Calendar:
+    """Return the quarter hours of a whole week, all dated on the tariff's day that is nearest to `day`."""
+    ordinal = min(max(day.toordinal(), tariff.first), tariff.end - 1)
+    start_s = quarters_of(date.fromordinal(ordinal), tariff.zone).start
+    week = Calendar.of(range(start_s, start_s + 7 * DAY_S, QUARTER_S), tariff.zone)
+    return replace(week, day=np.full_like(week.day, ordinal), month=np.full_like(week.month, week.month[0]))
+
+
+@lru_cache(maxsize=256)
+def week_prices(tariff: Tariff, name: str, day: date) -> SlotPrices:
+    """Return one tariff's prices for a whole week, by its lines of one day and the fallback spot price."""
+    return tariff.named(name).prices_at(week_of(tariff, day))
+
+
+def is_above_middle(tariff: Tariff, day: date, feed_in_nano_per_wh: int | Ints) -> bool:
+    """Tell whether a feed-in price would ever take more than half of the main tariff's mean spread."""
+    main = week_prices(tariff, "", day)
+    middle = (main.utility - main.neighbours + main.feed_in).mean() / 2
+    return bool((feed_in_nano_per_wh > np.maximum(main.feed_in, middle)).any())
+
+
+def spot_parts(tariff: Tariff, day: date) -> set[str]:
+    """Return which of a tariff's own lists `charges` and `feed_in` follow spot prices on a day."""
+    lines = ((part, line) for part in ("charges", "feed_in") for line in getattr(tariff, part))
+    return {part for part, line in lines if line.spot_factor is not None and line.covers(day.toordinal())}
+
+
+@lru_cache(maxsize=4_096)
+def reason_in_prices(tariff: Tariff, name: str, day: date, *, is_peer_to_peer: bool) -> Outside | None:
+    """Return why a named tariff's prices keep its homes outside, unless it says `shares: true`."""
+    if spot_parts(tariff.named(name), day) - spot_parts(tariff, day):
+        return Outside.SPOT
+    main = week_prices(tariff, "", day)
+    own = week_prices(tariff, name, day)
+    if is_above_middle(tariff, day, own.feed_in):
+        return Outside.FEED_IN
+    has_lower_supply = (own.utility - own.neighbours < main.utility - main.neighbours).any()
+    if is_peer_to_peer and (has_lower_supply or (own.utility < main.utility).any()):
+        return Outside.CHEAPER
+    return None

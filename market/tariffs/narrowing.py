@@ -1,14 +1,16 @@
 """Say which tariffs narrow a market's prices, and in how many hours they leave nothing to share."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec.structs import asdict
 
 from market.local_time import Ints, day_start_s, local_time
+from market.tariffs.admission import Admission, Outside
 from market.tariffs.cautions import nearest_day
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.narrowest import narrowest_of, prices_in_market
@@ -37,6 +39,54 @@ class Narrower(msgspec.Struct, frozen=True, kw_only=True):
     mean_cents: float
     closed_hours: int
 
+    def effect(self) -> Message:
+        """Say how it narrows the prices."""
+        return Message(
+            "%(tariff)s narrows the prices in %(hours)s hours, by %(cents)s cents per kWh on average, "
+            "and leaves nothing to share in %(closed)s of them",
+            tariff=self.tariff or Message("the highest own feed-in price of a home"),
+            hours=self.narrowed_hours,
+            cents=figure(self.mean_cents, ".2f"),
+            closed=self.closed_hours,
+        )
+
+
+class LeftOut(Narrower, frozen=True, kw_only=True):
+    """A tariff, or the own feed-in prices, that do not count, and what they would do if they did.
+
+    Fields
+    ------
+    reason : why its homes stay outside; None if it only lacks a home that takes part
+    """
+
+    reason: Outside | None
+
+    def message(self) -> Message:
+        """Say why it does not count, and what admitting it would change."""
+        effect = self.effect()
+        if self.reason is Outside.SPOT and not self.narrowed_hours:
+            effect = Message("it narrows the prices whenever a spot price is better than the main tariff's")
+        elif not self.narrowed_hours:
+            effect = Message("it leaves the prices as they are")
+        if self.reason is None:
+            return Message(
+                "%(tariff)s does not count, because no home inside has it. Once one has, %(effect)s",
+                tariff=self.tariff,
+                effect=effect,
+            )
+        if self.reason is Outside.OWN_FEED_IN:
+            return Message(
+                "a home stays outside if %(why)s. With yes under shares, %(effect)s",
+                why=self.reason.message,
+                effect=effect,
+            )
+        return Message(
+            "the homes of %(tariff)s stay outside, because %(why)s. With shares: true, %(effect)s",
+            tariff=self.tariff,
+            why=self.reason.message,
+            effect=effect,
+        )
+
 
 class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
     """The effect of all tariffs that take part, over a year or over the days with known spot prices.
@@ -44,6 +94,7 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     hours, closed_hours : all hours that were compared, and those in which nothing can be shared
+    left_out : the prices that do not count
     at_fallback : whether the fallback price stands in for spot prices, so that real ones may close more hours
     """
 
@@ -51,20 +102,11 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
     closed_hours: int
     narrowers: list[Narrower]
     at_fallback: bool
+    left_out: list[LeftOut]
 
     def messages(self) -> list[Message]:
-        """Return a sentence for each tariff that narrows the prices, and one for the whole market."""
-        found = [
-            Message(
-                "%(tariff)s narrows the prices in %(hours)s hours, by %(cents)s cents per kWh on average, "
-                "and leaves nothing to share in %(closed)s of them",
-                tariff=each.tariff or Message("the highest own feed-in price of a home"),
-                hours=each.narrowed_hours,
-                cents=figure(each.mean_cents, ".2f"),
-                closed=each.closed_hours,
-            )
-            for each in self.narrowers
-        ]
+        """Return a sentence for each tariff that narrows prices or is left out, and one for the market."""
+        found = [*(each.effect() for each in self.narrowers), *(each.message() for each in self.left_out)]
         total = Message("energy can be shared in all %(hours)s hours", hours=self.hours)
         if self.closed_hours:
             total = Message(
@@ -82,36 +124,68 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def find_narrowing(
-    tariff: Tariff, day: date, spot: Mapping[date, Ints], own_feed_in_nano_per_wh: int | None = None
+    tariff: Tariff, day: date, spot: Mapping[date, Ints], feed_in_outside_nano_per_wh: int | None = None
 ) -> Narrowing | None:
-    """Compare the tariffs as they stand on a day; None if there is only one. `spot` has known spot prices."""
-    if not tariff.tariffs and own_feed_in_nano_per_wh is None:
-        return None
+    """Compare the tariffs as they stand on a day, by its admission; None if all homes have the same prices.
+
+    `spot` has known spot prices. `feed_in_outside_nano_per_wh` is the highest own feed-in price that stays
+    outside only because it is above the middle of the spread.
+    """
     day = nearest_day(tariff, day)
+    admission = tariff.admission_on(day) or Admission()
+    inside_nano_per_wh = admission.own_feed_in_nano_per_wh
+    if not tariff.tariffs and inside_nano_per_wh is None and feed_in_outside_nano_per_wh is None:
+        return None
     inside = tuple(each for each in tariff.tariffs or () if each.narrows(day))
     follows_spot = msgspec.structs.replace(tariff, tariffs=inside).follows_spot(day)
     calendar = _calendar(tariff, day, spot if follows_spot else {})
     prices = prices_in_market(tariff, calendar)
     main = prices.pop("")
-    if own_feed_in_nano_per_wh is not None:
-        prices[""] = replace(main, feed_in=np.full_like(main.feed_in, own_feed_in_nano_per_wh))
-    usual = _spread(main)
-    narrowers = []
-    for name, own in prices.items():
-        spread = _spread(narrowest_of([main, own]))
-        if (is_narrowed := spread < usual).any():
-            narrower = Narrower(
-                tariff=name,
-                narrowed_hours=_hours(is_narrowed.sum()),
-                mean_cents=round(float((usual - spread)[is_narrowed].mean()) / CENT_PER_KWH, 2),
-                closed_hours=_hours((is_narrowed & (spread == 0)).sum()),
-            )
-            narrowers.append(narrower)
+    if inside_nano_per_wh is not None:
+        prices[""] = replace(main, feed_in=np.full_like(main.feed_in, inside_nano_per_wh))
+    narrowers = [_narrower(name, main, own) for name, own in prices.items()]
+
+    left_out = list(_tariffs_left_out(tariff, day, admission, spot))
+    if feed_in_outside_nano_per_wh is not None:
+        own = replace(main, feed_in=np.full_like(main.feed_in, feed_in_outside_nano_per_wh))
+        left_out.append(LeftOut(**asdict(_narrower("", main, own)), reason=Outside.OWN_FEED_IN))
     return Narrowing(
-        hours=_hours(usual.size),
+        hours=_hours(main.utility.size),
         closed_hours=_hours((_spread(narrowest_of([main, *prices.values()])) == 0).sum()),
-        narrowers=narrowers,
+        narrowers=[each for each in narrowers if each.narrowed_hours],
         at_fallback=follows_spot and not spot,
+        left_out=left_out,
+    )
+
+
+def _tariffs_left_out(
+    tariff: Tariff, day: date, admission: Admission, spot: Mapping[date, Ints]
+) -> Iterator[LeftOut]:
+    for named in tariff.tariffs or ():
+        if named.narrows(day):
+            continue
+        reason = admission.outside.get(
+            named.name.casefold(), Outside.TARIFF if named.shares is False else None
+        )
+        follows_spot = msgspec.structs.replace(tariff, tariffs=(named,)).follows_spot(day)
+        calendar = _calendar(tariff, day, spot if follows_spot else {})
+        own = tariff.named(named.name).prices_at(calendar)
+        narrower = _narrower(named.name, tariff.prices_at(calendar), own)
+        if reason is Outside.SPOT and not spot:  # figures by the fallback price would mislead
+            narrower = Narrower(tariff=named.name, narrowed_hours=0, mean_cents=0, closed_hours=0)
+        yield LeftOut(**asdict(narrower), reason=reason)
+
+
+def _narrower(name: str, main: SlotPrices, own: SlotPrices) -> Narrower:
+    usual = _spread(main)
+    spread = _spread(narrowest_of([main, own]))
+    is_narrowed = spread < usual
+    mean_nano_per_wh = float((usual - spread)[is_narrowed].mean()) if is_narrowed.any() else 0
+    return Narrower(
+        tariff=name,
+        narrowed_hours=_hours(is_narrowed.sum()),
+        mean_cents=round(mean_nano_per_wh / CENT_PER_KWH, 2),
+        closed_hours=_hours((is_narrowed & (spread == 0)).sum()),
     )
 
 

@@ -11,6 +11,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.local_time import Ints, local_time
+from market.tariffs.admission import Admission
 from market.tariffs.errors import TariffError
 from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff
@@ -35,6 +36,17 @@ class FixedPrices:
         return self.days.get(day)
 
     expected = of_day
+
+
+def as_admitted(tariff: Tariff, admission: Admission | None) -> Tariff:
+    """Return a stated tariff with `shares: false` on each named tariff whose prices did not count on a day.
+
+    Agents of every release find the day's narrowest prices from that alone.
+    """
+    if admission is None or not tariff.tariffs:
+        return tariff
+    named = (replace(it, shares=False) if admission.leaves_out(it.name) else it for it in tariff.tariffs)
+    return replace(tariff, tariffs=tuple(named)).with_sources_of(tariff)
 
 
 def seal(tariff: Tariff, first: date, days: int = 1) -> str:

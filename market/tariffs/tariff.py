@@ -16,6 +16,7 @@ import numpy as np
 from msgspec import UNSET, Meta, UnsetType
 
 from market.local_time import Ints, UnknownTimeZone, day_start_s, time_zone
+from market.tariffs.admission import Admission
 from market.tariffs.charges import (
     CENT_PER_KWH,
     HIGHEST_CENTS,
@@ -183,8 +184,23 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         """Return a copy in which these days have Sunday's prices. They are neither compared nor stored."""
         return self._with(_holidays=holidays)
 
+    def with_admissions(self, admissions: Sequence[Admission]) -> "Tariff":
+        """Return a copy in which a named tariff's prices count only on the days on which it was admitted."""
+        named = []
+        for each in self.tariffs or ():
+            left_out = [it for it in admissions if it.leaves_out(each.name)]
+            days = [Validity(valid_from=it.valid_from, valid_until=it.valid_until) for it in left_out]
+            named.append(msgspec.structs.replace(each, outside=(*(each.outside or ()), *days) or UNSET))
+        admitted = msgspec.structs.replace(self, tariffs=tuple(named)) if named else self
+        return admitted._with(**vars(self) | {"_admissions": admissions})  # noqa: SLF001 - it is a tariff too
+
+    def admission_on(self, day: date) -> Admission | None:
+        """Return the admission of a day, if `with_admissions` was given one."""
+        admissions: Sequence[Admission] = vars(self).get("_admissions", ())
+        return next((each for each in reversed(admissions) if each.covers(day.toordinal())), None)
+
     def with_sources_of(self, other: "Tariff") -> "Tariff":
-        """Return a copy that has another tariff's spot prices and holidays."""
+        """Return a copy that has another tariff's spot prices, holidays and admissions."""
         changed = copy(self)
         vars(changed).clear()
         vars(changed).update(vars(other))

@@ -41,12 +41,13 @@ from market.billing.bills.archive import COMMUNITY, Copies, ProvenRow, not_copie
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import ServicePayment, moves_money
 from market.billing.bills.statement import Statement, compare
-from market.billing.home_tariffs import TariffChoices, choices_between, own_tariff
+from market.billing.home_tariffs import own_tariff
 from market.billing.invoicing.home_month import HomeMonth, bill_month
 from market.local_time import Ints, local_time
 from market.tariffs.charges import NamedTariff
 from market.tariffs.errors import TariffError
 from market.tariffs.history import followed_by
+from market.tariffs.home_choices import TariffChoices, choices_between
 from market.tariffs.invoice_lines import rounded_upwards, with_producer_vat
 from market.tariffs.sealed import FixedPrices, digest_of, unseal
 from market.tariffs.tariff import Tariff

@@ -20,7 +20,6 @@ from msgspec.structs import replace as change
 from chaincode.accounts.records import Account
 from market.billing.bank.rules import due_date
 from market.billing.bills.billed import BilledPeriod
-from market.billing.choices import chosen
 from market.billing.customers import Customer, Customers
 from market.billing.invoicing.balance import MonthBalance, find_imbalances, sum_up
 from market.billing.invoicing.corrections import (
@@ -66,6 +65,7 @@ from market.billing.invoicing.split_invoice import metered_by_split
 from market.billing.invoicing.terms import InvoiceTerms
 from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.vat import charged_percent, credited_percent, is_taxed_otherwise
+from market.tariffs.choices import chosen
 from market.tariffs.invoice_lines import NANO_PER_CENT, rounded_upwards, with_producer_vat
 from market.tariffs.invoice_share import VatRates
 from market.tariffs.tariff import Tariff

@@ -14,13 +14,13 @@ from fractions import Fraction
 import msgspec
 
 from market.billing.customers import Customer
-from market.billing.home_tariffs import choices_between
 from market.billing.invoicing.fixed_prices import with_fixed_prices
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone, with_changed_invoice
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_section import MeterShare, MetersOf, metered_of
 from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.months import Month, on_days
+from market.tariffs.home_choices import choices_between
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,
     Invoice,

@@ -11,10 +11,10 @@ from functools import reduce
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from market.billing.choices import chosen
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.vat import TREATMENTS
+from market.tariffs.choices import chosen
 from market.tariffs.invoice_lines import NANO_PER_CENT, with_producer_vat
 from wattloom.messages import Message, Text
 

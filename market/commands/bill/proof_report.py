@@ -10,8 +10,8 @@ from chaincode.api.records import encode
 from identity import files
 from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
 from market.billing.bills.split_proof import SplitProof, SplitVerdict, check_split_proof
-from market.billing.home_tariffs import TariffChoice
 from market.local_time import name_days
+from market.tariffs.home_choices import TariffChoice
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
 from network.chain.errors import ChainError

@@ -14,12 +14,12 @@ from identity import files
 from market.billing.bank.items import open_items
 from market.households.household import Household
 from market.office.cells import CellProblem, printable
-from market.office.customers.customer_cells import cells_of
+from market.office.customers.customer_cells import cells_of_home
 from market.office.customers.home_cells import home_cells
 from market.office.customers.home_table import read_home_table
 from market.office.customers.lookup import customer_of
 from market.office.homes import importing
-from market.office.homes.importing import ImportResult, Remark
+from market.office.homes.importing import HomeChange, ImportResult, Remark
 from market.office.homes.search import HomeState, describe_homes, find_homes
 from market.office.today import market_now_s, market_today
 from market.storage.folder import Town
@@ -204,7 +204,7 @@ def customer(
                 tell("--write saves it")
             return
         found = customer_of(town, records, home)
-        facts = home_cells(household) | cells_of(found, is_member=town.mode.has_member_terms)
+        facts = home_cells(household) | cells_of_home(found, household, is_member=town.mode.has_member_terms)
     invoices = open_items(town.invoices, home)
     if as_json:
         show_json(facts | {"invoices": invoices})
@@ -321,14 +321,21 @@ def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: 
         meters = points or [f"meter {values['meter']}", f"from {values['since']}"]
         parts = (change.name, values.get("address"), *meters)
         typer.echo(f"new      {change.home}: {_line(', '.join(filter(None, parts)))}")
+        _report_prices(change)
     for change in result.changed:
         for column, before, after in map(msgspec.structs.astuple, change.fields):
             typer.echo(f"changed  {change.home}, {column}: {_line(before) or '-'} -> {_line(after) or '-'}")
+        _report_prices(change)
     for remark in result.warnings:
         warn(_placed(remark, file))
     for remark in result.faults:
         typer.echo(f"error: {_placed(remark, file)}", err=True)
     typer.echo(summary)
+
+
+def _report_prices(change: HomeChange) -> None:
+    for period in change.prices:
+        typer.echo(f"prices   {change.home}, {_line(str(period.message()))}")
 
 
 def _placed(remark: Remark, file: Path | None) -> str:

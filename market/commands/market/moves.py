@@ -8,11 +8,12 @@ from typing import Annotated
 import typer
 
 from market.local_time import local_time
+from market.office.customers.tariff_cells import CHOICE_FIELDS
 from market.office.homes import moves
 from market.office.homes.moves import ChangeResult, MeterChange, MeterTime, Move
 from market.office.today import market_today
 from market.storage.folder import Town
-from wattloom.terminal import AsJson, fail, show_json, warn
+from wattloom.terminal import AsJson, fail, harmless, show_json, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Name = Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")]
@@ -55,6 +56,15 @@ def move(
     stays: Annotated[
         bool, typer.Option("--stays", help="Take back the move-out, and the next tenant's move-in.")
     ] = False,
+    prices: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--set",
+            metavar="COLUMN=TEXT",
+            help='The next tenant\'s tariff, feed_in_cents_per_kwh or shares, such as "tariff=Heat pump"; '
+            "tariff= gives the main tariff. Repeat it for several. Default: those of the former tenant.",
+        ),
+    ] = None,
     preview: Preview = False,
     as_json: AsJson = False,
 ) -> None:
@@ -64,6 +74,11 @@ def move(
     """
     if not (out or next_home or moves_in or stays):
         fail("say what has changed: --out DAY, --next NAME, --in DAY or --stays")
+    cells = {}
+    for column, equals, text in (each.partition("=") for each in prices or ()):
+        if not equals or column not in CHOICE_FIELDS:
+            fail(f"--set {column}: write COLUMN=TEXT with one of {', '.join(CHOICE_FIELDS)}")
+        cells[column] = text
     first_day = None if moves_in is None else moves_in.date()
     request = Move(
         home=name,
@@ -72,6 +87,7 @@ def move(
         stays=stays,
         next_home=next_home,
         next_first_day=first_day if next_home else None,
+        next_prices=cells,
     )
     town = Town(folder)
     town.require_full_supply(BY_IMPORT)
@@ -126,6 +142,17 @@ def _show(town: Town, outcome: ChangeResult, *, as_json: bool) -> None:
         typer.echo(f"{home.home}: takes part {since}until {home.until or 'further notice'}")
         for meter in home.meters:
             typer.echo(f"  {_meter(town, meter)}")
+    if prices := outcome.next_prices:
+        has = (
+            "inherits the former tenant's prices; --set chooses others"
+            if prices.is_inherited
+            else "gets these prices"
+        )
+        typer.echo(f"{prices.home}: {has}")
+        for period in prices.periods:
+            typer.echo(f"  {harmless(str(period.message()))}")
+        for warning in prices.warnings:
+            warn(warning)
     if days := sorted({*outcome.days} - {*outcome.late_days}):
         typer.echo(f"{_span(days)}: readings follow at once, bills the next morning, then invoices")
     if outcome.late_days:

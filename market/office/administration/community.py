@@ -13,7 +13,6 @@ import yaml
 
 from identity import files
 from market.billing.bank.swiss import FRANCS
-from market.billing.choices import Choice, with_choice
 from market.billing.customers import MAX_CUSTOMERS_BYTES, Utility, is_qr_iban, plain_iban
 from market.billing.invoicing.numbering import last_number
 from market.billing.pdf.logo import BadLogo, make_logo
@@ -28,6 +27,7 @@ from market.storage.folder import Town
 from market.storage.own_prices import is_example
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
+from market.tariffs.choices import Choice, with_choice
 from market.tariffs.errors import TariffError
 from wattloom import form
 from wattloom.messages import message_of

@@ -25,7 +25,6 @@ from identity.service.folder import MANUFACTURERS
 from market.billing.bills.inside_prices import inside_history
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer
-from market.billing.home_tariffs import TariffChoice
 from market.billing.invoicing.issued import IssuedInvoice
 from market.households.household import Household
 from market.local_time import local_time
@@ -34,6 +33,7 @@ from market.office.customers import second_person
 from market.office.customers.customer_cells import cells_of
 from market.office.customers.home_cells import home_cells
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
+from market.office.customers.tariff_cells import tariff_cells
 from market.storage.folder import SETTINGS, Town
 from market.storage.meter_enrolment import IDENTITY, manufacturers_of
 from market.storage.periods import PeriodChange
@@ -47,6 +47,7 @@ from market.storage.records.change_log import (
     LoggedChange,
 )
 from market.storage.records.changes import Transaction
+from market.tariffs.home_choices import TariffChoice
 from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.units import money
 
@@ -487,7 +488,7 @@ def _home_texts(town: Town, home: Household | None) -> dict[str, str]:
     former = (f"{it.meter} ({local_time(it.until_s, zone):%Y-%m-%d %H:%M})" for it in home.former_meters)
     texts = home_cells(home) | {"former_meters": ", ".join(former)}
     del texts["home"]
-    return texts
+    return texts | tariff_cells(home.inherited_tariffs)
 
 
 def _file_texts(customer: Customer | None) -> dict[str, str]:

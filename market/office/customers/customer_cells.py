@@ -1,7 +1,7 @@
 """Convert between a `Customer` and the cells of a table row or the fields of a form."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from datetime import date
 from typing import Any, Final
 
@@ -12,6 +12,7 @@ from msgspec.structs import asdict, replace
 
 from market.billing.bank.addresses import country_code
 from market.billing.customers import Customer, Language, Mandate, plain_iban
+from market.households.household import Household
 from market.meter_files.meter_table.words import fold
 from market.office.cells import (
     BadCells,
@@ -25,8 +26,9 @@ from market.office.cells import (
     read_yes,
 )
 from market.office.customers.member_cells import member_cells, read_member_cells
-from market.office.customers.tariff_cells import read_tariff_cells, tariff_cells
+from market.office.customers.tariff_cells import as_exported, read_tariff_cells, tariff_cells
 from market.storage.mail import ascii_address
+from market.tariffs.home_choices import TariffChoice, TariffChoices
 
 LONGEST_LINE, MAX_LINES = 70, 5
 
@@ -44,12 +46,14 @@ def customer_from(
     *,
     language: Language = Language.ENGLISH,
     is_member: bool = True,
-    undated_since: date | None = None,
+    inherited: Sequence[TariffChoice] = (),
+    undated_since: Callable[[], date] = lambda: date.min,
 ) -> Customer:
     """Build a customer from cells; a blank cell clears its field, and a missing cell keeps it.
 
     A new customer whose cells name no language gets `language`. A member of an official split has other cells
-    for its tariff than a home; a change of a home's that names no first day begins on `undated_since`.
+    for its tariff than a home. A home's new customer begins with the `inherited` choices, and a change that
+    names no first day begins on the day that `undated_since` gives.
 
     Raises
     ------
@@ -73,7 +77,8 @@ def customer_from(
     read_member_cells(cells, fields, problems, is_new=before is None)
     if not is_member:
         with noting(problems):
-            fields["tariffs"] = read_tariff_cells(cells, fields["tariffs"] or (), undated_since) or UNSET
+            choices = (before.tariffs or ()) if before else inherited
+            fields["tariffs"] = read_tariff_cells(cells, choices, undated_since) or UNSET
     if fields["mandate"] and not fields["iban"] and all(each.column != "iban" for each in problems):
         problems.append(CellProblem("a mandate needs its IBAN; add it, or empty the mandate's cells", "iban"))
     if problems:
@@ -108,6 +113,19 @@ def cells_of(customer: Customer | None, *, is_member: bool = False) -> dict[str,
         "customer_number": customer.number or "",
         **(member_cells(customer) if is_member else _home_terms(customer)),
     }
+
+
+def choices_of(customer: Customer | None, home: Household | None) -> TariffChoices:
+    """Return a home's choices of tariff: its customer's, or until it has one, those that it has inherited."""
+    if customer is not None:
+        return customer.tariffs or ()
+    return (home.inherited_tariffs or ()) if home else ()
+
+
+def cells_of_home(customer: Customer | None, home: Household, *, is_member: bool = False) -> dict[str, str]:
+    """Return a customer's cells as exports and forms have them, with the prices that its home inherited."""
+    cells = cells_of(customer, is_member=is_member)
+    return cells if is_member else as_exported(cells | tariff_cells(choices_of(customer, home)))
 
 
 def _home_terms(customer: Customer) -> dict[str, str]:

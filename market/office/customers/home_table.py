@@ -23,7 +23,7 @@ from market.office.cells import CellProblem, day_of, printable
 from market.office.customers.damage import as_seen, damage_of, doubts_of_cells
 from market.office.customers.member_cells import OF_NEW_MEMBERS
 from market.office.customers.member_list import as_own_table
-from market.office.customers.tariff_cells import FEED_IN
+from market.office.customers.tariff_cells import FEED_IN, LAST_CHANGE
 
 MAX_ROWS: Final = 100_000
 """Enough for 30,000 homes with three rows each: for former tenants, or for several metering points."""
@@ -97,12 +97,13 @@ TARIFF_HEADINGS: Final = {
     "einspeisevergütung, rückliefertarif",
     "shares": "takes part, nimmt teil",
     "tariff_since": "tariff from, tarif seit, tarif ab",
+    LAST_CHANGE: "tarif geändert am",
 }
 """The further columns of a market that supplies its homes in full."""
 
 DAYS: Final = (
     *("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since"),
-    *("member_tariff_since", "vat_treatment_since", "resident_since", "tariff_since"),
+    *("member_tariff_since", "vat_treatment_since", "resident_since", "tariff_since", LAST_CHANGE),
 )
 IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id", "customer_number")
 VALUES: Final = (*DAYS, "connection_kw", "owes_vat", "joining_fee_paid", "cents_per_kwh", FEED_IN, "shares")

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 from market.billing.bank.payout_limit import PayoutLimit
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, MarketCustomers, Utility, read_customers
-from market.billing.home_tariffs import TariffChoices, highest_own_feed_in
+from market.billing.home_tariffs import decide_admission, highest_own_feed_in
+from market.households.household import Household
 from market.office.customers.second_person import (
     approval_limit_cents,
     has_four_eyes,
@@ -24,6 +25,8 @@ from market.office.customers.second_person import (
 )
 from market.storage.folder import Town
 from market.storage.records import Records
+from market.tariffs.admission import Admission
+from market.tariffs.home_choices import TariffChoices
 from market.tariffs.tariff import Tariff
 from wattloom.messages import Remedy, system_reason
 
@@ -51,7 +54,7 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
     for household in households:
         if customer := homes.get(household.home):
             if household.home not in stored:
-                in_file[household.home] = customer
+                customer = in_file[household.home] = _with_inherited(customer, household)
             by_hand = written.homes.get(household.home, customer)  # the records keep days in households alone
             since = max(filter(None, (by_hand.since, household.since)), default=None)
             until = min(filter(None, (by_hand.until, household.until)), default=None)
@@ -86,7 +89,17 @@ def _as_sender(town: Town, utility: Utility) -> Utility:
 def homes_customers(town: Town, records: Records) -> dict[str, Customer]:
     """Return the customers as they are stored, by home; raise `BillingError` for a mistake in the file."""
     written = customers_in_file(town)
-    return (written.homes if written else {}) | records.customers()
+    homes = dict(written.homes) if written else {}
+    for name, household in records.households_of(homes).items():
+        homes[name] = _with_inherited(homes[name], household)
+    return homes | records.customers()
+
+
+def _with_inherited(in_file: Customer, household: Household | None) -> Customer:
+    """Give a customer of `customers.yaml` the former tenant's prices, unless it states its own."""
+    if in_file.tariffs is not UNSET or household is None or not household.inherited_tariffs:
+        return in_file
+    return replace(in_file, tariffs=household.inherited_tariffs)
 
 
 def tariff_choices(town: Town, records: Records, home: str | None = None) -> dict[str, TariffChoices]:
@@ -101,14 +114,28 @@ def tariff_choices(town: Town, records: Records, home: str | None = None) -> dic
     homes = written.homes if written else {}
     if home is not None:
         homes = {home: homes[home]} if home in homes else {}
-    return {name: each.tariffs for name, each in (homes | records.customers(home)).items() if each.tariffs}
+    households = records.households() if home is None else records.households_of([home]).values()
+    choices = {each.home: each.inherited_tariffs for each in households if each.inherited_tariffs}
+    choices |= {name: each.tariffs for name, each in homes.items() if each.tariffs is not UNSET}
+    choices |= {name: each.tariffs or () for name, each in records.customers(home).items()}
+    return {name: each for name, each in choices.items() if each}
 
 
 def own_feed_in(town: Town, records: Records, tariff: Tariff, day: date) -> int | None:
     """Return the highest own feed-in price that counts for a day's `narrowest_prices`, nano per Wh."""
+    return highest_own_feed_in(tariff, choices_of_day(town, records, day), day)
+
+
+def admission_of(town: Town, records: Records, tariff: Tariff, day: date) -> Admission:
+    """Decide whose prices count for a day that is to be opened with a stated tariff."""
+    is_peer_to_peer = town.settings.trading.kind == "peer-to-peer"
+    return decide_admission(tariff, choices_of_day(town, records, day), day, is_peer_to_peer=is_peer_to_peer)
+
+
+def choices_of_day(town: Town, records: Records, day: date) -> set[TariffChoices]:
+    """Return the different choices of the homes that are customers on a day."""
     choices = tariff_choices(town, records)
-    homes = records.households_of(choices).values()
-    return highest_own_feed_in(tariff, (choices[each.home] for each in homes if each.takes_part(day)), day)
+    return {choices[each.home] for each in records.households_of(choices).values() if each.takes_part(day)}
 
 
 def customer_of(town: Town, records: Records, home: str) -> Customer | None:
@@ -116,7 +143,8 @@ def customer_of(town: Town, records: Records, home: str) -> Customer | None:
     if kept := records.customers(home):
         return kept[home]
     written = customers_in_file(town)
-    return written.homes.get(home) if written else None
+    in_file = written.homes.get(home) if written else None
+    return in_file and _with_inherited(in_file, records.household(home))
 
 
 def customers_in_file(town: Town) -> Customers | None:

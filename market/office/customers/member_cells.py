@@ -6,12 +6,12 @@ from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
 
-from market.billing.choices import Choice, with_choice
 from market.billing.customers import Customer
-from market.billing.home_tariffs import TariffChoice, first_difference
 from market.billing.vat import TREATMENTS, is_foreign
 from market.office.cells import CellProblem, Cells, noting, read_day, read_text, read_yes
 from market.storage.records.points import MeteringPoint
+from market.tariffs.choices import Choice, with_choice
+from market.tariffs.home_choices import TariffChoice, first_difference
 from market.tariffs.tariff import Tariff
 
 CHOICES: Final = {"member_tariff": "tariffs", "vat_treatment": "vat_treatments"}

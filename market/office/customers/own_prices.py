@@ -8,11 +8,12 @@ from typing import Final
 
 from msgspec import UNSET, UnsetType
 
-from market.billing.home_tariffs import TariffChoices, choice_on, own_tariff, stays_outside
+from market.billing.home_tariffs import own_tariff, stays_outside
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS, tariff_choices
 from market.storage.folder import Town
 from market.storage.records import Records
+from market.tariffs.home_choices import TariffChoices, choice_on
 from market.tariffs.narrowest import narrowest_of, prices_in_market
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 

@@ -1,25 +1,37 @@
 """The cells of a home's tariff, feed-in price and sharing, in a market that supplies its homes in full."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import date
 from decimal import Decimal
 from typing import Final
 
 from msgspec import UNSET, UnsetType
-from msgspec.structs import replace
 
-from market.billing.home_tariffs import HIGHEST_FEED_IN_CENTS, MAIN_TARIFF, TariffChoice
 from market.office.cells import CellProblem, Cells, read_day, read_text, read_yes, unit_problem
+from market.tariffs.home_choices import (
+    HIGHEST_FEED_IN_CENTS,
+    MAIN_TARIFF,
+    TariffChoice,
+    TariffChoices,
+    history_of,
+    with_value,
+)
 from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import is_below_one_cent
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 FEED_IN: Final = "feed_in_cents_per_kwh"
 
-TARIFF_COLUMNS: Final = ("tariff", FEED_IN, "shares", "tariff_since")
+CHOICE_FIELDS: Final = {"tariff": "name", FEED_IN: FEED_IN, "shares": "shares"}
+"""The columns that have a history of their own, each with its field of `TariffChoice`."""
+
+TARIFF_COLUMNS: Final = (*CHOICE_FIELDS, "tariff_since")
 
 EARLIER_TARIFFS: Final = "tariff_before"
 """A read-only cell that lists a home's earlier choices."""
+
+LAST_CHANGE: Final = "tariff_changed_on"
+"""A read-only cell with the first day of a home's newest choice."""
 
 MAX_CHOICES: Final = 100
 
@@ -32,11 +44,18 @@ def tariff_cells(choices: Sequence[TariffChoice] | UnsetType) -> dict[str, str]:
     cells = {
         "tariff": newest.name,
         FEED_IN: _price_cell(newest),
-        "shares": "no" if newest.shares is False else "",
+        "shares": _shares_cell(newest),
         "tariff_since": str(newest.since or ""),
         EARLIER_TARIFFS: ", ".join(map(_in_short, earlier)),
     }
     return {column: cell for column, cell in cells.items() if cell}
+
+
+def as_exported(cells: dict[str, str]) -> dict[str, str]:
+    """Move the stored day into a read-only cell, so that it cannot date a change when the cells come back."""
+    if "tariff_since" not in cells:
+        return cells
+    return cells | {"tariff_since": "", LAST_CHANGE: cells["tariff_since"]}
 
 
 def with_known_tariff(
@@ -56,37 +75,56 @@ def with_known_tariff(
 
 
 def read_tariff_cells(
-    cells: Cells, before: Sequence[TariffChoice], undated_since: date | None
-) -> tuple[TariffChoice, ...]:
-    """Return a home's choices with that of a row, which replaces all from its first day on.
+    cells: Cells, before: Sequence[TariffChoice], undated_since: Callable[[], date] = lambda: date.min
+) -> TariffChoices:
+    """Return a home's choices after a row. May raise `CellProblem`.
 
-    A change without a first day begins on `undated_since`. May raise `CellProblem`.
+    A cell that differs from its newest value replaces that value's history from `tariff_since` on, or else
+    from the day that `undated_since` gives. A row that changes no value can correct the last change's day.
     """
-    newest = before[-1] if before else MAIN_TARIFF
-    choice = newest
-    if "tariff" in cells:
-        name = read_text(cells["tariff"], "tariff", longest=60)
-        choice = choice if name.casefold() == newest.name.casefold() else replace(choice, name=name)
-    if cells.get(FEED_IN, _price_cell(newest)) != _price_cell(newest):
-        choice = replace(choice, feed_in_cents_per_kwh=_read_price(cells[FEED_IN], newest))
-    if "shares" in cells:
-        shares = not cells["shares"].strip() or read_yes(cells["shares"], "shares")
-        choice = (
-            choice if shares == (newest.shares is not False) else replace(choice, shares=shares and UNSET)
-        )
-
+    choices = tuple(before)
+    values = changed_values(cells, before)
     since = read_day(cells.get("tariff_since", ""), "tariff_since")
-    if choice == newest:
-        if since in (None, newest.since) or not before:
-            return tuple(before)
-        before = before[:-1]  # only its first day is corrected
-    since = since or max(filter(None, (undated_since, newest.since)), default=None)
-    kept = [each for each in before if since and (each.since or date.min) < since]
-    if len(kept) >= MAX_CHOICES:
+    if values:
+        since = since or undated_since()
+        for field, value in values.items():
+            choices = with_value(choices, field, value, since)
+    elif since:
+        named = [field for column, field in CHOICE_FIELDS.items() if column in cells]
+        choices = _with_corrected_day(choices, named or list(CHOICE_FIELDS.values()), since)
+    if len(choices) > MAX_CHOICES:
         raise CellProblem("has changed too often; write an earlier first day", "tariff_since")
-    if not kept and replace(choice, since=None) == MAIN_TARIFF:
-        return ()
-    return *kept, replace(choice, since=since)
+    return choices
+
+
+def changed_values(cells: Cells, before: Sequence[TariffChoice]) -> dict[str, object]:
+    """Return the values in which a row differs from a home's newest choice, by their field."""
+    newest = before[-1] if before else MAIN_TARIFF
+    values = dict[str, object]()
+    name = read_text(cells.get("tariff", newest.name), "tariff", longest=60)
+    if name.casefold() != newest.name.casefold():
+        values["name"] = name
+    if cells.get(FEED_IN, _price_cell(newest)) != _price_cell(newest):
+        values[FEED_IN] = _read_price(cells[FEED_IN], newest)
+    if "shares" in cells:
+        values["shares"] = read_yes(cells["shares"], "shares") if cells["shares"].strip() else UNSET
+    return {field: value for field, value in values.items() if value != getattr(newest, field)}
+
+
+def _with_corrected_day(choices: TariffChoices, fields: Sequence[str], since: date) -> TariffChoices:
+    """Move the last change of some fields to another day."""
+    histories = {
+        field: [(date.min, getattr(MAIN_TARIFF, field)), *history_of(choices, field)] for field in fields
+    }
+    # A field that has always had its default has no change to move.
+    changed = {field: history for field, history in histories.items() if history[-1] != history[0]}
+    last_days = {history[-1][0] for history in changed.values()}
+    if since in last_days:  # the same list is imported again
+        return choices
+    for field, (*_, (_, earlier), (day, value)) in changed.items():
+        if day == max(last_days):
+            choices = with_value(with_value(choices, field, earlier, day), field, value, since)
+    return choices
 
 
 def _read_price(cell: str, newest: TariffChoice) -> Decimal | UnsetType:
@@ -110,7 +148,12 @@ def _price_cell(choice: TariffChoice) -> str:
     return "" if cents is UNSET else f"{cents.normalize():f}"
 
 
+def _shares_cell(choice: TariffChoice) -> str:
+    return {UNSET: "", True: "yes", False: "no"}[choice.shares]
+
+
 def _in_short(choice: TariffChoice) -> str:
     price = _price_cell(choice)
-    parts = (choice.name or "-", price and f"{price} ct/kWh", "shares=no" * (choice.shares is False))
+    shares = _shares_cell(choice)
+    parts = (choice.name or "-", price and f"{price} ct/kWh", shares and f"shares={shares}")
     return " ".join(filter(None, (*parts, str(choice.since or ""))))

@@ -23,7 +23,13 @@ from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.approval_requests.store import ApprovalNeeded, store_request
 from market.office.cells import BadCells, CellProblem, Cells, Say, noting, rounded
 from market.office.changes.change_log import command_user, follow_files, log_homes, log_points
-from market.office.customers.customer_cells import cells_of, customer_from, doubts_of_email
+from market.office.customers.customer_cells import (
+    cells_of,
+    cells_of_home,
+    choices_of,
+    customer_from,
+    doubts_of_email,
+)
 from market.office.customers.damage import PADDED
 from market.office.customers.home_cells import home_cells, household_from, read_connection_kw
 from market.office.customers.home_table import HomeTable, Row, write_table
@@ -40,7 +46,7 @@ from market.office.customers.member_cells import (
     unknown_tariffs,
 )
 from market.office.customers.second_person import has_four_eyes
-from market.office.customers.tariff_cells import EARLIER_TARIFFS, TARIFF_COLUMNS, with_known_tariff
+from market.office.customers.tariff_cells import EARLIER_TARIFFS, LAST_CHANGE, TARIFF_COLUMNS, tariff_cells
 from market.office.homes.doubts import (
     LONG_IDS,
     doubts_of_customer,
@@ -52,14 +58,10 @@ from market.office.homes.doubts import (
 from market.office.homes.leavers import rows_by_point
 from market.office.homes.members import POINT_COLUMNS, Members, fold_members, point_cells, point_changes
 from market.office.homes.other_meters import TIMEOUT_S, add_further_meter, further_meters
+from market.office.homes.price_periods import PricePeriod
 from market.office.homes.roster import ImportRoster
-from market.office.homes.tariff_changes import (
-    feed_in_doubts,
-    first_uninvoiced_day,
-    mark_days_due,
-    with_leaving,
-    with_repricing,
-)
+from market.office.homes.row_prices import RowPrices
+from market.office.homes.tariff_changes import first_uninvoiced_day, mark_days_due
 from market.office.invoice_runs.progress import mark_preview_outdated
 from market.office.invoice_runs.report import ask_for_run
 from market.storage.folder import Town
@@ -68,6 +70,7 @@ from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, FieldChange
 from market.storage.records.changes import Transaction
 from market.storage.records.points import MeteringPoint
+from market.tariffs.home_choices import TariffChoices
 from market.tariffs.tariff import TariffError
 from wattloom.file_locks import lock_file
 
@@ -76,6 +79,9 @@ NO_TEXT: Final = "\N{EN DASH}"
 HOME_COLUMNS: Final = tuple(home_cells(Household(home="", meter="")))
 COLUMNS: Final = (*HOME_COLUMNS[:-1], *cells_of(None), HOME_COLUMNS[-1])
 """The columns of an export. `resident_since` is last, so that the older columns keep their places."""
+
+CHANGEABLE: Final = (*HOME_COLUMNS, "inherited_tariffs")
+"""The fields of a household that a row can change."""
 
 POINT_EXPORT_COLUMNS: Final = (
     *("home", *POINT_COLUMNS),
@@ -107,12 +113,18 @@ class Remark(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class HomeChange(msgspec.Struct, frozen=True, kw_only=True):
-    """The changes that one row makes to a home; `name` is the customer's."""
+    """The changes that one row makes to a home; `name` is the customer's.
+
+    Fields
+    ------
+    prices : the resulting periods, if the home is new or its prices change
+    """
 
     line: int
     home: str
     name: str
     fields: list[FieldChange]
+    prices: list[PricePeriod] = []
 
 
 class ImportResult(msgspec.Struct, kw_only=True):
@@ -186,7 +198,7 @@ def import_homes(
                 transaction.put_points(plan.points)
                 log_homes(town, by or command_user(), people, transaction, change)
                 log_points(transaction.log, by or command_user(), plan.point_changes)
-                mark_days_due(town, transaction, people, today)
+                mark_days_due(town, transaction, plan.prices.changes, today)
 
             with writing(town.invoices, patience_s=TIMEOUT_S) if plan.further else nullcontext():
                 town.change_periods(
@@ -246,17 +258,19 @@ def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes
             for each in points
         )
         return write_table(POINT_EXPORT_COLUMNS, by_point, separator=separator)
+    homes = records.households()
     rows = (
         home_cells(home)
-        | cells_of(customers.get(home.home))
+        | cells_of_home(customers.get(home.home), home)
         | {"agent_orders": "yes" if home.agent_orders else "no"}
-        for home in records.households()
+        for home in homes
     )
     trading = town.settings.trading
     has_orders = trading.kind == "peer-to-peer" or trading.market
     columns = (*COLUMNS, "agent_orders") if has_orders else COLUMNS
-    has_tariffs = any(each.tariffs for each in customers.values())
-    return write_table((*columns, *TARIFF_COLUMNS) if has_tariffs else columns, rows, separator=separator)
+    if any(choices_of(customers.get(home.home), home) for home in homes):
+        columns += (*TARIFF_COLUMNS, LAST_CHANGE)
+    return write_table(columns, rows, separator=separator)
 
 
 def template(*, separator: str = ",", by_point: bool = False) -> bytes:
@@ -286,6 +300,9 @@ class _GoodRow:
         before = home_cells(self.before) if self.before else {}
         before |= cells_of(self.customer_before, is_member=is_member)
         after = home_cells(self.home) | cells_of(self.customer, is_member=is_member)
+        if not is_member:
+            before |= tariff_cells(choices_of(self.customer_before, self.before))
+            after |= tariff_cells(choices_of(self.customer, self.home))
         columns = (*COLUMNS[1:], *MEMBER_COLUMNS, *(f"{each}_before" for each in CHOICES))
         columns += (*TARIFF_COLUMNS, EARLIER_TARIFFS)
         changed = (FieldChange(column, before.get(column, ""), after.get(column, "")) for column in columns)
@@ -315,7 +332,6 @@ class _ImportPlan:
         self._roster = ImportRoster(
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
-        self._customers_at_first = dict(self._roster.customers)
         self.points: dict[str, list[MeteringPoint]] = {}
         self.point_changes: dict[str, Sequence[FieldChange]] = {}
         self._points_before = records.points()
@@ -329,6 +345,7 @@ class _ImportPlan:
             self._prices_free_from = town.mode.first_free_day(town, records)
         else:
             self._prices_free_from = first_uninvoiced_day(town, records) or date.min
+        self.prices = RowPrices(town, records, self._roster, today, self._prices_free_from)
         self.corrects_prices = False
         if table.by_point or self._mode.has_metering_points:
             of_points, others = rows_by_point(table, self._points_before, self._roster.customers)
@@ -368,24 +385,12 @@ class _ImportPlan:
         """Return the new and the changed customers, before and after."""
         return {name: (self.customers_before[name], each) for name, each in self.customers.items()}
 
-    def _customer(self, row: Row, before: Customer | None) -> Customer:
-        """Return a row's customer. A home's tariff changes invoiced months only if the row names the day."""
-        free = self._prices_free_from
-        cells = row.cells
-        if self._tariff and not self._is_member:
-            cells = with_known_tariff(cells, self._tariff, before.tariffs if before else ())
-        customer = customer_from(
-            cells,
-            before,
-            language=self._language,
-            is_member=self._is_member,
-            undated_since=free if before and free > date.min else None,
-        )
+    def _customer(self, row: Row, before: Customer | None, home: Household | None) -> Customer:
         if self._is_member:
-            return customer
-        if self._tariff:
-            customer = with_leaving(customer, before, self._tariff, self._today)
-        return with_repricing(customer, before, free, self._today)
+            return customer_from(row.cells, before, language=self._language)
+        # Release 0.11.0 exported the stored day in `tariff_since`, and had no column for the last change.
+        is_earlier_export = {*COLUMNS, *TARIFF_COLUMNS} <= row.cells.keys() and LAST_CHANGE not in row.cells
+        return self.prices.customer(row.cells, before, home, self._language, has_stored_day=is_earlier_export)
 
     def _find_further_meters(self, town: Town) -> list[tuple[Household, str]]:
         """Return the new homes that are a member's further meter, each with that member, and say so."""
@@ -446,13 +451,15 @@ class _ImportPlan:
                 )
             problems += roster.problems_of_home(home, before) if home != before else ()
         with noting(problems):
-            if customer_before or _names_a_customer(row.cells):
-                customer = self._customer(row, customer_before)
+            if home is not None and before is None:
+                home = self.prices.with_inherited(home)
+            if customer_before or _names_a_customer(row.cells, home):
+                customer = self._customer(row, customer_before, home)
                 problems += roster.problems_of_mandate(name, customer) if customer != customer_before else ()
                 stored = customer_before.vat_treatments if customer_before else ()
                 problems += foreign_treatments(customer.vat_treatments, stored, self._currency)
         if not self._may_set_prices:
-            problems += self._price_problems(name, points or (), customer)
+            problems += self._price_problems(name, points or (), customer, choices_of(customer_before, home))
         if problems or home is None:
             raise BadCells(problems)
         free = self._prices_free_from
@@ -466,12 +473,11 @@ class _ImportPlan:
         )
 
     def _price_problems(
-        self, home: str, points: Sequence[MeteringPoint], customer: Customer | None
+        self, home: str, points: Sequence[MeteringPoint], customer: Customer | None, before: TariffChoices
     ) -> Iterator[CellProblem]:
         if sets_own_price(points, self._points_before.get(home, ())):
             yield needs_price_permission("cents_per_kwh")
-        before = self._roster.customers.get(home) or Customer(name="")
-        if customer is not None and (customer.tariffs or ()) != (before.tariffs or ()):
+        if customer is not None and (customer.tariffs or ()) != before:
             yield needs_price_permission("member_tariff" if self._is_member else "tariff")
 
     def _member(
@@ -499,18 +505,27 @@ class _ImportPlan:
         doubts += doubts_of_email(source.cells)
         if row.before is None:
             doubts += self._roster.doubts_of_name(home, customer, self._members.points.get(line, ()))
+        periods = []
+        choices = choices_of(customer, home)
+        if not self._is_member and (row.before is None or choices != choices_of(row.customer_before, home)):
+            doubts += self.prices.note(
+                home, choices_of(row.customer_before, home), choices, is_new=not row.before
+            )
+            periods = self.prices.outlook.periods(choices, home)
         self.result.warnings += self._remarks(line, [*short, *doubts, *self._doubts(row)])
+        if customer is not None:  # the customer now has what the home inherited
+            home = replace(home, inherited_tariffs=msgspec.UNSET)
         self._roster.put(home, customer)
         if row.points:
             self.points[name], self.point_changes[name] = self._members.points[line], row.points
-        change = HomeChange(line=line, home=name, name=customer.name if customer else "", fields=fields)
+        change = HomeChange(
+            line=line, home=name, name=customer.name if customer else "", fields=fields, prices=periods
+        )
         (self.result.changed if row.before else self.result.new).append(change)
         if row.before is None:
             self._added.append(home)
-        elif changed := {
-            each.column: getattr(home, each.column) for each in fields if each.column in HOME_COLUMNS
-        }:
-            self._changes[name] = changed
+        elif changed := [each for each in CHANGEABLE if getattr(home, each) != getattr(row.before, each)]:
+            self._changes[name] = {each: getattr(home, each) for each in changed}
         if customer is not None and customer != row.customer_before:
             self.customers[name] = replace(customer, since=None, until=None)
             self.customers_before[name] = row.customer_before
@@ -550,7 +565,7 @@ class _ImportPlan:
         names |= {one.name for each in self.customers.values() for one in each.tariffs or ()}
         with suppress(TariffError):
             yield from unknown_tariffs(town.stated_tariff(), names)
-        yield from feed_in_doubts(town, self._customers_at_first, self.people(), self._today)
+        yield from self.prices.doubts_of_file()
         for heading in self._table.ignored:
             yield CellProblem("the column %(heading)s is not imported", heading=heading)
         gets_english = self._language is Language.ENGLISH and "language" not in self._table.headings
@@ -587,10 +602,11 @@ class _ImportPlan:
         ]
 
 
-def _names_a_customer(cells: Cells) -> bool:
-    """Tell whether a row has customer data, beyond the drop-down fields that a form always sends."""
+def _names_a_customer(cells: Cells, home: Household | None) -> bool:
+    """Tell whether a row has customer data, beyond a form's drop-down fields and the inherited prices."""
+    inherited = tariff_cells(choices_of(None, home))
     return any(
-        cell
+        cell and cell != inherited.get(column)
         for column, cell in cells.items()
-        if column not in (*HOME_COLUMNS, "language", "owes_vat", "joining_fee_paid", "shares")
+        if column not in (*HOME_COLUMNS, "language", "owes_vat", "joining_fee_paid", "shares", LAST_CHANGE)
     )

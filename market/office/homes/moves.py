@@ -8,10 +8,13 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from market.billing.customers import Customer
 from market.households.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
+from market.office.cells import CellProblem, Say
 from market.office.changes.change_log import command_user, log_homes
 from market.office.customers.lookup import customers_in_file
+from market.office.homes.handover import Handover, NextPrices
 from market.office.invoice_runs.progress import mark_preview_outdated
 from market.office.today import market_now_s
 from market.storage.folder import Town
@@ -40,6 +43,8 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     stays : takes back the move-out, and the next tenant's move-in
     next_home : the next tenant's name on the ledger: a new one, or that of the move to be corrected
     next_first_day : None: the day after the last day
+    next_prices : the cells `tariff`, `feed_in_cents_per_kwh` and `shares` in which a next tenant who is new
+        differs from the former one
     """
 
     home: str
@@ -48,6 +53,7 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
     stays: bool = False
     next_home: str = ""
     next_first_day: date | None = None
+    next_prices: dict[str, str] = {}
 
 
 class MeterChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,6 +98,7 @@ class ChangeResult(msgspec.Struct, frozen=True, kw_only=True):
     days : past days whose readings and bills are updated because of the change
     late_days : those of the `days` that the ledger has closed; a clerk must confirm their corrections
     files : names of the meter files that were imported again
+    next_prices : the prices of a next tenant who is new
     """
 
     is_saved: bool
@@ -101,6 +108,7 @@ class ChangeResult(msgspec.Struct, frozen=True, kw_only=True):
     days: list[date]
     files: list[str]
     late_days: list[date] = []
+    next_prices: NextPrices | None = None
 
 
 def move(
@@ -111,24 +119,34 @@ def move(
     today: date,
     save: bool = True,
     by: ChangeAuthor | None = None,
+    may_set_prices: bool = True,
+    say: Say = str,
 ) -> ChangeResult:
-    """Enter a move-out, a move-in or both; raise `ChangeRefused`, and change nothing then."""
+    """Enter a move-out, a move-in or both; `ChangeRefused` or `CellProblem` changes nothing."""
     for day in filter(None, (reported.first_day, reported.last_day, reported.next_first_day)):
         _require_plausible(day, today)
     if reported.stays and (reported.last_day or reported.next_home):
         raise ChangeRefused(RefusalReason.STAYS_AND_LEAVES, home=reported.home)
     if reported.next_first_day and not reported.next_home:
         raise ChangeRefused(RefusalReason.NEXT_UNNAMED)
+    if reported.next_prices and not reported.next_home:
+        raise CellProblem("name the next tenant who is to get these prices")
     if reported.next_home and not town.is_ledger_name(reported.next_home):
         raise ChangeRefused(RefusalReason.NO_NAME, home=repr(reported.next_home[:70]))
+
+    handover = Handover(town, records, reported.next_prices, may_set_prices=may_set_prices)
 
     def plan(known: Mapping[str, Household]) -> list[Household]:
         homes = _moved(reported, town.settings.calendar, known)
         for household in homes:
             require_invoiced(town, known.get(household.home), household)
+        if reported.next_home:
+            before = known.get(reported.next_home)
+            homes[-1] = handover.next_home(*homes, is_new=before is None or _is_taken_back(before))
         return homes
 
-    return _change(town, records, plan, today=today, save=save, by=by)
+    outcome = _change(town, records, plan, today=today, save=save, by=by, people=handover.people)
+    return replace(outcome, next_prices=handover.result(today, say))
 
 
 def require_invoiced(town: Town, before: Household | None, after: Household) -> None:
@@ -171,7 +189,7 @@ def change_meter(
         homes = [home]
         while (after := next_tenant(known, homes[-1], calendar)) is not None and after not in homes:
             homes.append(after)
-        while (before := _former_tenant(known, homes[0], calendar)) is not None and before not in homes:
+        while (before := former_tenant(known, homes[0], calendar)) is not None and before not in homes:
             homes.insert(0, before)
         there = [each for each in homes if (each.until or date.max) >= calendar.day(at_s)]
         if not there:
@@ -205,9 +223,10 @@ def next_tenant(known: Mapping[str, Household], home: Household, calendar: SlotC
     return min(later, key=lambda each: each.since or date.min, default=None)
 
 
-def _former_tenant(
+def former_tenant(
     known: Mapping[str, Household], home: Household, calendar: SlotCalendar
 ) -> Household | None:
+    """Return the former tenant: the last home to have `home`'s meter before it moved in, or None."""
     earlier = [each for each in known.values() if _follows(each, home, calendar) and not _is_taken_back(each)]
     return max(earlier, key=lambda each: each.until or date.max, default=None)
 
@@ -283,12 +302,21 @@ def _with_meter(home: Household, meter: str, at_s: int, *, feed_in: bool) -> Hou
 
 
 def _change(
-    town: Town, records: Records, plan: HomesEdit, *, today: date, save: bool, by: ChangeAuthor | None
+    town: Town,
+    records: Records,
+    plan: HomesEdit,
+    *,
+    today: date,
+    save: bool,
+    by: ChangeAuthor | None,
+    people: Mapping[str, tuple[Customer | None, Customer]] | None = None,
 ) -> ChangeResult:
     now_s = min(market_now_s(town, records), town.settings.slots_of(today).start)
 
     def log(transaction: Transaction, change: PeriodChange) -> None:
-        log_homes(town, by or command_user(), {}, transaction, change)
+        if people:
+            transaction.put_households([], {home: customer for home, (_, customer) in people.items()})
+        log_homes(town, by or command_user(), people or {}, transaction, change)
         mark_late_move(town, transaction, change, today)
 
     change = town.change_periods(

@@ -145,7 +145,7 @@ class ImportRoster:
         if not (name and meter) or name in self._read or name in self._named:
             return ""
         home = self.homes[name]
-        if home.meter not in self._stored or home.meter in self._listed or self._has_bills(home):
+        if home.meter not in self._stored or home.meter in self._listed or self.has_bills(home):
             return ""
         is_known_list = any(each in self._stored for each in self._listed)
         is_alike = home.meter.upper().translate(LOOK_ALIKES) == meter.upper().translate(LOOK_ALIKES)
@@ -226,6 +226,10 @@ class ImportRoster:
     def _copied(self) -> dict[str, str]:
         return read_copied_homes(self._town, self._known) if (self._town.invoices / GAP).exists() else {}
 
+    def with_same_meter(self, home: Household) -> dict[str, Household]:
+        """Return the homes that have or had a home's meter, by name."""
+        return {name: self.homes[name] for name in self._by_meter.get(home.meter, ())}
+
     def namesake(self, customer: Customer) -> str | None:
         """Return a home whose customer has the same name and address."""
         return self._by_person.get((customer.name, *customer.address)) if customer.address else None
@@ -236,7 +240,7 @@ class ImportRoster:
             meter = getattr(home, column)
             if meter in self._padded and meter not in self._by_meter:
                 yield lost_zeros(meter, self._padded[meter], column)
-            elif before and meter != getattr(before, column) and self._has_bills(before):
+            elif before and meter != getattr(before, column) and self.has_bills(before):
                 yield CellProblem(
                     "the home has %(meter)s, and bills rest on it; enter a meter change with its time",
                     column,
@@ -247,7 +251,7 @@ class ImportRoster:
             else:
                 yield from self._others_with(meter, home, column)
         earliest = self._earliest
-        is_new_day = before is None or (before.since != home.since and not self._has_bills(before))
+        is_new_day = before is None or (before.since != home.since and not self.has_bills(before))
         if is_new_day and max(home.since or date.min, self._opened) < earliest:
             yield CellProblem(
                 "days before %(day)s cannot be billed any more; write a later one", "since", day=earliest
@@ -256,7 +260,7 @@ class ImportRoster:
             yield CellProblem(
                 "the home has asked for erasure; leave its last day, %(day)s", "until", day=before.until
             )
-        for column in ("since", "until") if before and self._has_bills(before) else ():
+        for column in ("since", "until") if before and self.has_bills(before) else ():
             old = getattr(before, column)
             new = getattr(home, column)
             if old != new and self._is_past(column, old, new):
@@ -306,7 +310,7 @@ class ImportRoster:
                 )
                 return
 
-    def _has_bills(self, home: Household) -> bool:
+    def has_bills(self, home: Household) -> bool:
         """Tell whether a home has a bill, or days that the ledger has closed and the tariff bills."""
         return home.home in self._billed or max(home.since or date.min, self._opened) < self._earliest
 

@@ -11,7 +11,6 @@ from typing import Final
 import msgspec
 
 from identity import files
-from market.billing.choices import chosen
 from market.billing.customers import Customer
 from market.billing.invoicing.documents import invoiced_months
 from market.billing.invoicing.meter_weights import read_weights, weights_in
@@ -20,6 +19,7 @@ from market.office.customers.lookup import customers_of
 from market.storage.folder import Town
 from market.storage.price_corrections import read_corrections
 from market.storage.records import Records
+from market.tariffs.choices import chosen
 
 NOTE: Final = "run/invoiced-months.json"
 

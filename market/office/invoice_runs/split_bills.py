@@ -25,7 +25,6 @@ from chaincode.metering.records import MAX_HOMES, PageOfPeriod
 from chaincode.metering.split_records import BillSplit, SplitAmount, SplitBill, StateSplit
 from market.billing.bills.key import NANO_PER_WH_OF_CENT, BillingError
 from market.billing.bills.split_statement import MILLI_WH_PER_KWH, PointStatement, SplitStatement
-from market.billing.choices import chosen
 from market.billing.customers import Customers
 from market.billing.invoicing.home_month import HomeMonth
 from market.billing.invoicing.months import NO_CUSTOMER, Month, days_of
@@ -46,6 +45,7 @@ from market.storage.readings.split_months import (
     read_split_month,
     some_points,
 )
+from market.tariffs.choices import chosen
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.units import NANO
 from network.client import AsyncClient, Refused, list_all_async, whole

@@ -13,13 +13,13 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bills.key import make_period
-from market.billing.home_tariffs import own_tariff
+from market.billing.home_tariffs import own_tariff, why_outside
 from market.billing.invoicing.home_month import with_registers
 from market.households.household import Household
 from market.households.readings import metered
 from market.local_time import Ints
 from market.office.changes.change_log import changing_tariff, command_user, line_label
-from market.office.customers.lookup import own_feed_in, tariff_choices
+from market.office.customers.lookup import admission_of, choices_of_day, tariff_choices
 from market.office.invoice_runs.months import MorePrices
 from market.office.invoice_runs.tariff_entry import (
     first_day,
@@ -35,8 +35,10 @@ from market.storage.own_prices import require_own_prices
 from market.storage.periods import METERS
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
-from market.tariffs.cautions import coarse_peak_warning
+from market.tariffs.admission import Outside
+from market.tariffs.cautions import coarse_peak_warning, nearest_day
 from market.tariffs.history import with_added_tariffs
+from market.tariffs.home_choices import choice_on
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.marketable import require_marketable, times_without_gain
 from market.tariffs.mistakes import doubts, ends_soon
@@ -183,15 +185,21 @@ def narrowing_in(town: Town, records: Records, tariff: Tariff, day: date) -> Nar
     """Return what narrows a market's prices under a tariff, by its homes and its recent spot prices."""
     if not town.mode.supplies_grid_energy:
         return None
-    own_nano_per_wh = own_feed_in(town, records, tariff, day)
+    day = nearest_day(tariff, day)
+    tariff = tariff.with_admissions([admission_of(town, records, tariff, day)])
+    kept_outside = (
+        choice_on(choices, day).feed_in_nano_per_wh or 0
+        for choices in choices_of_day(town, records, day)
+        if why_outside(tariff, choices, day) is Outside.OWN_FEED_IN
+    )
     spot = dict[date, Ints]()
-    if tariff.spot and (tariff.tariffs or own_nano_per_wh is not None):
+    if tariff.spot:
         stored = {
             each: town.spot_prices.read(each) for each in town.spot_prices.days(Stage.FINAL)[-YEAR_DAYS:]
         }
         spot = {each: found.nano_per_wh for each, found in stored.items() if found}
         spot = spot or spot_prices_in_files(tariff)
-    return find_narrowing(tariff, day, spot, own_nano_per_wh)
+    return find_narrowing(tariff, day, spot, max(kept_outside, default=None))
 
 
 def require_openable(town: Town, tariff: Tariff, *, today: date) -> None:

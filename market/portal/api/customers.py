@@ -12,14 +12,14 @@ from msgspec import UNSET, Meta, UnsetType
 from market.billing.customers import Customer
 from market.households.household import Household
 from market.office.cells import CellProblem
-from market.office.customers.customer_cells import cells_of
+from market.office.customers.customer_cells import cells_of, cells_of_home
 from market.office.customers.home_cells import home_cells
 from market.office.customers.home_table import HomeTable
 from market.office.customers.lookup import customer_of, homes_customers
 from market.office.customers.member_cells import CHOICES, MEMBER_COLUMNS
 from market.office.customers.search import customers_version
 from market.office.customers.second_person import waiting_for_approval
-from market.office.customers.tariff_cells import EARLIER_TARIFFS, TARIFF_COLUMNS
+from market.office.customers.tariff_cells import EARLIER_TARIFFS, LAST_CHANGE, TARIFF_COLUMNS
 from market.office.homes.importing import (
     HOME_COLUMNS,
     ImportResult,
@@ -29,6 +29,7 @@ from market.office.homes.importing import (
     one_row,
 )
 from market.office.homes.member_forms import form_table, new_customer_cells
+from market.office.homes.price_periods import PricePeriod
 from market.portal.api.operations import ApiError, FieldProblem, PageSize, as_json, operation
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
@@ -41,7 +42,7 @@ bp = Blueprint("customers", __name__)
 
 Cell = Annotated[str, Meta(max_length=400)]
 OF_CUSTOMER: Final = tuple(dict.fromkeys((*cells_of(None), *MEMBER_COLUMNS, *TARIFF_COLUMNS)))
-EARLIER_CHOICES: Final = (*(f"{column}_before" for column in CHOICES), EARLIER_TARIFFS)
+EARLIER_CHOICES: Final = (*(f"{column}_before" for column in CHOICES), EARLIER_TARIFFS, LAST_CHANGE)
 
 _CREATING: Final = threading.Lock()
 """Customers are created in turn, because the previews of two requests would choose the same home name."""
@@ -72,6 +73,7 @@ class CustomerRecord(msgspec.Struct, frozen=True, kw_only=True):
     metering_points : only under the official split
     iban_awaits_approval : whether payouts wait until a second person approves the IBAN in the console
     warnings : what to check in the request that has just been carried out
+    prices : the periods that result from that request, if it has added the home or changed its prices
     """
 
     home: str
@@ -79,6 +81,7 @@ class CustomerRecord(msgspec.Struct, frozen=True, kw_only=True):
     metering_points: list[MeteringPoint]
     iban_awaits_approval: bool
     warnings: Sequence[FieldProblem] = ()
+    prices: Sequence[PricePeriod] = ()
 
 
 class CustomerQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -157,7 +160,7 @@ def _create(table: HomeTable) -> Response:
         return _answer(preview.unchanged[0])
     if not (result := _checked(import_table(table, apply=True, digest=preview.digest))).is_applied:
         raise ApiError(HTTPStatus.SERVICE_UNAVAILABLE, "Another change came between. Send the request again.")
-    answer = _answer(home := result.new[0].home, result.warnings, HTTPStatus.CREATED)
+    answer = _answer(home := result.new[0].home, result, HTTPStatus.CREATED)
     answer.location = url_for(".read_customer", home=home)
     return answer
 
@@ -172,7 +175,8 @@ def change_customer(home: str, body: CustomerChange) -> Response:
     town = the_portal().town
     editable = (*editable_home_columns(town), *customer_columns(town))
     customer = customer_of(town, the_portal().records, home)
-    stored = home_cells(_household(home)) | cells_of(customer, is_member=town.mode.has_member_terms)
+    household = _household(home)
+    stored = home_cells(household) | cells_of_home(customer, household, is_member=town.mode.has_member_terms)
     read_only = {*stored, *EARLIER_CHOICES}.difference(editable)
     cells = _cells(body, (*editable, *read_only))
     if changed := [name for name in cells if name in read_only and cells[name] != stored.get(name, "")]:
@@ -180,7 +184,7 @@ def change_customer(home: str, body: CustomerChange) -> Response:
         status = HTTPStatus.UNPROCESSABLE_ENTITY if changed == ["connection_kw"] else HTTPStatus.BAD_REQUEST
         raise ApiError(status, "Nothing was changed.", problems)
     table = one_row(home, {name: cell for name, cell in cells.items() if name in editable})
-    return _answer(home, _checked(import_table(table, apply=True)).warnings)
+    return _answer(home, _checked(import_table(table, apply=True)))
 
 
 def _directory() -> _Directory:
@@ -228,9 +232,12 @@ def _household(home: str) -> Household:
     return found
 
 
-def _answer(home: str, warnings: Iterable[Remark] = (), status: int = HTTPStatus.OK) -> Response:
+def _answer(home: str, result: ImportResult | None = None, status: int = HTTPStatus.OK) -> Response:
     [record] = _records_of([_household(home)])
-    return as_json(msgspec.structs.replace(record, warnings=_field_problems(warnings)), status)
+    if result is not None:
+        prices = [period for change in (*result.new, *result.changed) for period in change.prices]
+        record = msgspec.structs.replace(record, warnings=_field_problems(result.warnings), prices=prices)
+    return as_json(record, status)
 
 
 def _records_of(homes: Sequence[Household]) -> list[CustomerRecord]:
@@ -243,7 +250,7 @@ def _records_of(homes: Sequence[Household]) -> list[CustomerRecord]:
         CustomerRecord(
             home=each.home,
             fields=home_cells(each)
-            | cells_of(customers.get(each.home), is_member=portal.town.mode.has_member_terms),
+            | cells_of_home(customers.get(each.home), each, is_member=portal.town.mode.has_member_terms),
             metering_points=points.get(each.home, []),
             iban_awaits_approval=each.home in unapproved,
         )

@@ -94,7 +94,7 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
         case "invoice_period":
             words = {"month": gettext("Month"), "quarter": gettext("Quarter"), "year": gettext("Year")}
         case "shares":
-            words = {"no": gettext("no")}
+            words = {"yes": gettext("yes"), "no": gettext("no")}
         case "way":
             words = {
                 "mail": gettext("by e-mail"),

@@ -10,16 +10,16 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bank.items import OpenItem, open_items
 from market.billing.customers import Customer, Language
-from market.billing.home_tariffs import stays_outside
 from market.billing.vat import TREATMENTS, is_foreign
 from market.billing.wording import Wording
 from market.households.household import FormerMeter, Household
 from market.local_time import local_time
-from market.office.customers.customer_cells import cells_of
+from market.office.customers.customer_cells import cells_of_home, choices_of
 from market.office.customers.lookup import customer_of
 from market.office.customers.second_person import waiting_for_approval
 from market.office.homes.importing import customer_columns, editable_home_columns, one_row
 from market.office.homes.order_status import OrderStatus
+from market.office.homes.price_periods import PriceOutlook, PricePeriod
 from market.office.homes.search import HomeState, state_of
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
@@ -42,6 +42,7 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
     read_until : the last such day that has ended
     invited_on : when it was last invited to the portal, unless that invitation has been used
     resident_since : since when the customer has lived there; readings from then on serve forecasts
+    prices : the periods of its prices, unless it has always had the main tariff's
     order_status : whether its agent can place orders, or why not; None unless the market is peer-to-peer
     """
 
@@ -63,17 +64,21 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
     resident_since: date | None
     order_status: OrderStatus | None
     stays_outside: bool
+    prices: list[PricePeriod]
 
 
 @bp.get("/office/homes/<name>", endpoint="show")
 @bp.get("/office/homes/<name>.json", endpoint="as_json")
 def customer(name: str) -> PageResponse[CustomerPage]:
     """Show a home's customer; the home sees this as a visit."""
-    figures = _figures(opened_home(name))
+    household = opened_home(name)
+    figures = _figures(household)
     portal = the_portal()
     own = {name: figures.customer} if figures.customer else {}
     is_unapproved = bool(waiting_for_approval(portal.records, own))
-    return show("customer.html", figures, cells=_form_of(figures.customer), is_unapproved=is_unapproved)
+    return show(
+        "customer.html", figures, cells=_form_of(figures.customer, household), is_unapproved=is_unapproved
+    )
 
 
 @bp.before_request
@@ -94,7 +99,7 @@ def change(name: str) -> ResponseReturnValue:
     if result.is_applied or result.unchanged:
         return to_saved_home(name, result)
     figures = _figures(household)
-    typed = _form_of(figures.customer) | cells
+    typed = _form_of(figures.customer, household) | cells
     page = render_template("customer_change.html", figures=figures, result=result, cells=typed)
     return page, status_of(result)
 
@@ -147,11 +152,11 @@ def opened_home(name: str) -> Household:
     return household
 
 
-def _form_of(customer: Customer | None) -> dict[str, str]:
+def _form_of(customer: Customer | None, home: Household) -> dict[str, str]:
     if customer is None:
-        return cells_of(None) | {"language": the_portal().town.settings.language}
+        return cells_of_home(None, home) | {"language": the_portal().town.settings.language}
     is_member = the_portal().town.mode.has_member_terms
-    return cells_of(customer, is_member=is_member) | {"address": "\n".join(customer.address)}
+    return cells_of_home(customer, home, is_member=is_member) | {"address": "\n".join(customer.address)}
 
 
 def _figures(home: Household) -> CustomerPage:
@@ -159,6 +164,10 @@ def _figures(home: Household) -> CustomerPage:
     name = home.home
     invoices = open_items(portal.town.invoices, name)
     customer = customer_of(portal.town, portal.records, name)
+    choices = choices_of(customer, home)
+    prices = (
+        PriceOutlook(portal.town, portal.records, portal.today()).periods(choices, home) if choices else []
+    )
     midnight_s = portal.slots_of(portal.today()).start
 
     def day_of(at_s: int | None) -> date | None:
@@ -182,14 +191,6 @@ def _figures(home: Household) -> CustomerPage:
         invited_on=day_of(portal.accounts.invited_homes().get(name)),
         resident_since=home.resident_since or None,
         order_status=statuses_of([home]).get(name),
-        stays_outside=_stays_outside(customer),
+        stays_outside=any(each.outside for each in prices if each.covers(portal.today())),
+        prices=prices,
     )
-
-
-def _stays_outside(customer: Customer | None) -> bool:
-    portal = the_portal()
-    if customer is None or not customer.tariffs or portal.town.mode.has_member_terms:
-        return False
-    with suppress(TariffError):
-        return stays_outside(portal.town.with_later_tariffs(portal.tariff), customer.tariffs, portal.today())
-    return False

@@ -7,14 +7,20 @@ import msgspec
 from flask import Blueprint, abort, render_template, request
 from flask.typing import ResponseReturnValue
 
+from market.office.cells import CellProblem
+from market.office.customers.customer_cells import choices_of
+from market.office.customers.lookup import customer_of
+from market.office.customers.tariff_cells import CHOICE_FIELDS, tariff_cells
 from market.office.homes import moves
 from market.office.homes.moves import ChangeResult, MeterChange, Move, Tenancy, next_tenant, tenancy_of
 from market.office.homes.roster import ImportRoster
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
-from market.portal.context import the_author, the_portal
+from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext, translated
+from market.portal.office.importing import column_name
 from market.portal.people.access import sees_customer
+from market.portal.people.permissions import PRICES
 from market.storage.refusals import ChangeRefused
 
 bp = Blueprint("moves", __name__)
@@ -42,7 +48,12 @@ def move_form(name: str) -> PageResponse[PeriodsPage]:
         "next_home": after and after.home,
         "next_first_day": after.since if after and has_gap else None,
     }
-    return show("move.html", figures, typed={field: str(value or "") for field, value in typed.items()})
+    portal = the_portal()
+    choices = choices_of(customer_of(portal.town, portal.records, name), portal.records.household(name))
+    prices = {column: tariff_cells(choices).get(column, "") for column in CHOICE_FIELDS}
+    return show(
+        "move.html", figures, typed={field: str(value or "") for field, value in typed.items()} | prices
+    )
 
 
 @bp.post("/office/homes/<name>/move")
@@ -57,16 +68,25 @@ def enter_move(name: str) -> ResponseReturnValue:
         )
         if "remove" in form and (since := _figures(name).home.since):
             last_day = since - moves.DAY  # a home without any day is never billed
+        next_home = form.get("next_home", "").strip() or (_next_name(name) if "moves_in" in form else "")
         entered = Move(
             home=name,
             first_day=first_day,
             last_day=last_day,
             stays="stays" in form,
-            next_home=form.get("next_home", "").strip() or (_next_name(name) if "moves_in" in form else ""),
+            next_home=next_home,
             next_first_day=next_first_day,
+            next_prices={column: form[column] for column in CHOICE_FIELDS if next_home and column in form},
         )
         return moves.move(
-            portal.town, portal.records, entered, today=portal.today(), save=save, by=the_author()
+            portal.town,
+            portal.records,
+            entered,
+            today=portal.today(),
+            save=save,
+            by=the_author(),
+            may_set_prices=PRICES.is_met_by(the_account().permissions),
+            say=translated,
         )
 
     return _answer("move.html", name, enter)
@@ -123,6 +143,8 @@ def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> 
         outcome = enter("save" in typed)
     except ChangeRefused as refusal:
         problem = translated(refusal)
+    except CellProblem as wrong:
+        problem = ": ".join(filter(None, (column_name(wrong.column), translated(wrong.message))))
     except ConsoleError as slip:
         problem = str(slip)
     else:

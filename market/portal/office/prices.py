@@ -11,7 +11,6 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bills.inside_prices import inside_price
 from market.billing.bills.key import BillingError, SharingKey
-from market.billing.choices import chosen
 from market.office.cells import BadCells
 from market.office.customers.home_table import HomeTable, Row
 from market.office.customers.lookup import customers_in_file, homes_customers
@@ -37,6 +36,7 @@ from market.portal.language import gettext
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
 from market.storage.own_prices import is_example
+from market.tariffs.choices import chosen
 from market.tariffs.errors import TariffError
 from market.tariffs.marketable import times_without_gain
 from market.tariffs.mistakes import doubts, ends_soon

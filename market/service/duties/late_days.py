@@ -13,7 +13,7 @@ from chaincode.metering.records import Period, PeriodRef
 from chaincode.metering.split_records import LateWindow, OpenLatePeriod, ReopenPeriod
 from market.billing.bills.key import BillingError, make_period
 from market.billing.invoicing.numbering import read_gap
-from market.office.customers.lookup import own_feed_in
+from market.office.customers.lookup import admission_of
 from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
 from market.service.duties.members_rules import with_allowed_wait
 from market.service.duties.settlement_mode import key_to_open, with_community_price, with_gain_cap
@@ -85,9 +85,13 @@ async def _may_open(market: Market, day: date) -> bool:
 async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:
     """Return a past day's terms, and store its spot prices. May raise `TariffError` or `BillingError`."""
     town, settings = market.town, market.settings
-    tariff = town.tariff(before=day + timedelta(days=1))
+    stated = town.tariffs.of_day(day) or town.stated_tariff()
     if not town.tariffs.first_days():  # otherwise the day's tariff is fixed already
-        require_own_prices(town, tariff, day)
+        require_own_prices(town, stated, day)
+    admission = await asyncio.to_thread(admission_of, town, market.records, stated, day)
+    town.tariffs.admit(admission, day)
+    market.tariff = town.tariff()
+    tariff = town.tariff(before=day + timedelta(days=1))
     if tariff.follows_spot(day) and town.spot_prices.read(day) is None:
         # The exchange has long published this day's prices, so they get no substitute.
         exchange = ExchangeQuery(town, [day], market.price_servers)
@@ -99,7 +103,7 @@ async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:
         days=1,
         slot_s=settings.slot_s,
         organisation=settings.organisation,
-        own_feed_in_nano_per_wh=await asyncio.to_thread(own_feed_in, town, market.records, tariff, day),
+        own_feed_in_nano_per_wh=admission.own_feed_in_nano_per_wh,
     )
     period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, town.spot_prices)))
     period = await with_allowed_wait(market.utility, period)

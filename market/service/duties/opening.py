@@ -16,7 +16,7 @@ from chaincode.metering.errors import Archived
 from market import inventory
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import BillingError, make_period
-from market.office.customers.lookup import own_feed_in
+from market.office.customers.lookup import admission_of, own_feed_in
 from market.office.invoice_runs.tariff_entry import (
     follow_tariff_file,
     note_opened,
@@ -215,15 +215,17 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     tariff = stated if stated and stated.valid_from <= day else kept or town.stated_tariff()
     require_own_prices(town, in_place_of_example(town, tariff, day) if tariff is kept else tariff, day)
     tariff = tariff.with_registers_stated()
+    admission = await asyncio.to_thread(admission_of, town, market.records, tariff, day)
     period = make_period(
-        tariff.with_spot(None),
+        tariff.with_admissions([admission]).with_spot(None),
         await key_to_open(market, day),
         first=day,
         days=1,
         slot_s=settings.slot_s,
         organisation=settings.organisation,
-        own_feed_in_nano_per_wh=await asyncio.to_thread(own_feed_in, town, market.records, tariff, day),
+        own_feed_in_nano_per_wh=admission.own_feed_in_nano_per_wh,
     )
+    town.tariffs.admit(admission, day)
     town.spot_prices.forget(day, Stage.PROVISIONAL)  # left over from a failed attempt
     if tariff.spot is not None and tariff.follows_spot(day):
         period = replace(period, provisional=True)

@@ -32,7 +32,8 @@ tariffs:
       - {name: Grid, part: grid, energy_from: utility, cents_per_kwh: 9}
       - {name: Local grid, part: grid, energy_from: neighbours, cents_per_kwh: 3}
 """
-DYNAMIC_INSIDE = TARIFFS.replace("    shares: false\n", "")
+DYNAMIC_INSIDE = TARIFFS.replace("shares: false", "shares: true")
+BY_DEFAULT = TARIFFS.replace("    shares: false\n", "")
 
 HOURS = np.arange(24)
 IS_NIGHT = (HOURS >= 22) | (HOURS < 6)

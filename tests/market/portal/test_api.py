@@ -95,7 +95,8 @@ def test_a_customer_gets_its_own_feed_in_price_with_the_permission_for_prices(of
     assert clerk(path, "PATCH", json=change).status_code == 422
     api = caller(office, make_token(office.boss, "customers", "prices", label="billing"))
     fields = api(path, "PATCH", json=change).json["fields"]
-    assert {name: fields[name] for name in change} == change
+    assert (fields["feed_in_cents_per_kwh"], fields["shares"]) == ("7.5", "no")
+    assert (fields["tariff_since"], fields["tariff_changed_on"]) == ("", "2024-06-17")
     assert api(path, "PATCH", json=fields).json["fields"] == fields
     assert api(path, "PATCH", json={"tariff": "Typo"}).json["fields"][0]["field"] == "tariff"
 

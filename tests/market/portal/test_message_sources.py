@@ -12,7 +12,7 @@ SHOWN_ON_PAGES = (
     "market/billing/invoicing/*.py",
     "market/billing/letters/*.py",
     "market/billing/pdf/logo.py",
-    "market/billing/choices.py",
+    "market/tariffs/choices.py",
     "market/billing/customers.py",
     "market/billing/vat.py",
     "market/meter_files/**/*.py",

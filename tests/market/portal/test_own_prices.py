@@ -56,7 +56,7 @@ async def look_ahead(market, seen):
 
 async def live(folder):
     seen = SimpleNamespace(days={}, months={})
-    async with opened(town_of(folder)) as market:
+    async with opened(town_of(folder, until=None)) as market:
         await look_ahead(market, seen)
         put_noon(market)
         await morning_after(market, FIRST)

@@ -7,9 +7,9 @@ from decimal import Decimal
 import msgspec
 
 from market.billing.bills.proof import check_proof
-from market.billing.home_tariffs import TariffChoice
 from market.portal.app import create_app
 from market.portal.people.accounts import Role
+from market.tariffs.home_choices import TariffChoice
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
 from tests.releases.shell import run
 

@@ -39,5 +39,21 @@ def test_the_form_saves_a_tariff_and_a_feed_in_price_that_keeps_the_home_outside
 def test_the_preview_of_a_tariff_lists_a_named_tariffs_prices_and_how_it_narrows_the_market(town, staff):
     text = (town.path / "tariff.yaml").read_text() + NAMED
     page = staff.post("/office/tariff", data={"text": text}, headers={"Accept-Language": "de"}).text
+    assert "zählt nicht, weil kein teilnehmender Haushalt diesen Tarif hat" in page
     assert "engt die Preise in 8760 Stunden ein, im Mittel um 8,12 Cent" in page
     assert "Heat &lt;b&gt;pump&lt;/b&gt;, charges Energy" in page
+
+
+def test_the_move_form_offers_the_former_tenants_prices_and_the_customer_form_keeps_them(town, portal, staff):
+    form = {"name": "Ann", "feed_in_cents_per_kwh": "9,5"}
+    staff.post("/office/homes/ann", data=hidden_fields(staff.post("/office/homes/ann", data=form)) | form)
+    assert 'name="feed_in_cents_per_kwh" type="text" value="9.5"' in staff.get("/office/homes/ann/move").text
+    move = {"last_day": "2024-07-31", "next_home": "next", "feed_in_cents_per_kwh": "9.5"}
+    wrong = staff.post("/office/homes/ann/move", data=move | {"feed_in_cents_per_kwh": "much"})
+    assert (wrong.status_code, "much is no price" in wrong.text) == (422, True)
+    page = staff.post(
+        "/office/homes/ann/move", data=move | {"save": "1"}, headers={"Accept-Language": "de"}
+    ).text
+    assert "übernimmt die bisherigen Preise" in page
+    assert "Einspeisung zu 9,5 Cent" in page
+    assert 'name="feed_in_cents_per_kwh" type="text" value="9.5"' in staff.get("/office/homes/next").text

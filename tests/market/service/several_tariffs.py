@@ -33,13 +33,16 @@ def local_cents(needed_kwh):
     return (3 * worth + halfway) / 4
 
 
-def town_of(folder, kind="sharing"):
-    homes = [Household(home=name, meter=name, since=FIRST, until=FIRST) for name in NOON_KWH]
+HEAT_PUMP_INSIDE = TARIFFS.replace("name: Heat pump\n", "name: Heat pump\n    shares: true\n")
+
+
+def town_of(folder, kind="sharing", tariffs=HEAT_PUMP_INSIDE, customers=CUSTOMERS, until=FIRST):
+    homes = [Household(home=name, meter=name, since=FIRST, until=until) for name in NOON_KWH]
     town = with_setting(make_town(folder / "town", homes), 'kind = "sharing"', f'kind = "{kind}"')
-    (town.path / "tariff.yaml").write_text(TARIFFS)
+    (town.path / "tariff.yaml").write_text(tariffs)
     (town.path / "customers.yaml").write_text(UTILITY)
     publish(town, *(FIRST + timedelta(days=more) for more in range(200)), prices=SPOT_CENTS * 10)
-    (folder / "customers.csv").write_text(CUSTOMERS)
+    (folder / "customers.csv").write_text(customers)
     records = town.records()
     table = read_home_table(folder / "customers.csv")
     assert import_homes(town, records, table, today=OPENS, now_s=start_s(OPENS), apply=True).is_applied

@@ -25,10 +25,18 @@ from market.service.duties.bills import bill_day
 from market.service.duties.spot_prices import set_prices
 from market.storage.clock import ReplayClock
 from market.storage.proofs import latest_invoice
-from tests.market.billing.several_tariffs import energy_cents
+from tests.market.billing.several_tariffs import BY_DEFAULT, energy_cents
 from tests.market.home_app.checks.rig import running
 from tests.market.office.invoice_runs.support import JULY_5, office_of
-from tests.market.service.several_tariffs import NOON_KWH, NOON_S, change, local_cents, put_noon, town_of
+from tests.market.service.several_tariffs import (
+    CUSTOMERS,
+    NOON_KWH,
+    NOON_S,
+    change,
+    local_cents,
+    put_noon,
+    town_of,
+)
 from tests.market.service.town import FIRST, OPENS, morning_after, opened, start_s
 from tests.market.storage.support import prove
 from wattloom import cli
@@ -68,7 +76,7 @@ async def share_and_correct(folder):
         seen.proofs = await proofs_of(market)
 
         change(market, "ann", tariff="Heat pump")
-        change(market, "cleo", feed_in_cents_per_kwh="19", tariff_since="2024-06-01")
+        change(market, "cleo", feed_in_cents_per_kwh="19", shares="yes", tariff_since="2024-06-01")
         seen.second = await invoices_on(market, JULY_5 + timedelta(days=1))
         seen.second_proofs = await proofs_of(market)
 
@@ -234,3 +242,21 @@ async def test_agents_at_home_check_their_bills_on_any_tariff_and_find_a_false_o
         for home in ("ann", "dan"):
             report = await rig.report(tmp_path / home)
             assert (report.days, report.faults) == ({FIRST: Outcome.CHECKED}, [])
+
+
+async def test_a_tariff_without_homes_narrows_nothing_and_a_home_that_gets_it_later_takes_part(tmp_path):
+    customers = CUSTOMERS.replace("Heat pump", "").replace("12,31", "").replace("28,74", "20")
+    async with opened(town_of(tmp_path, tariffs=BY_DEFAULT, customers=customers)) as market:
+        change(market, "bob", tariff="Heat pump")
+        put_noon(market)
+        await morning_after(market, FIRST)
+        period = await market.period(FIRST)
+        issued = await invoices_on(market, JULY_5)
+        proofs = await proofs_of(market)
+        genesis_hash = market.town.ledger().genesis().hash
+    assert (period.shortfall_nano_per_wh[0], list(period.surplus_nano_per_wh)) == (290_000, [80_300])
+    assert [home for home, each in issued.items() if each.days[0].outside] == ["dan", "eve"]
+    assert issued["bob"].days[0].from_neighbours_wh == 1_000
+    for home, proof in proofs.items():
+        result = check_proof(proof, genesis_hash)
+        assert (result.wrong, result.invoice_cents) == ([], issued[home].invoice.total_cents)

@@ -8,10 +8,12 @@ import numpy as np
 import pytest
 from typer.testing import CliRunner
 
-from market.billing.home_tariffs import TariffChoice, own_tariff, stays_outside
+from market.billing.home_tariffs import own_tariff, stays_outside
+from market.tariffs.admission import Admission
 from market.tariffs.errors import NoPrice, TariffError
 from market.tariffs.files import read_tariff
 from market.tariffs.history import TariffHistory, followed_by, with_added_tariffs
+from market.tariffs.home_choices import TariffChoice
 from market.tariffs.marketable import require_marketable, require_shared_only
 from market.tariffs.narrowest import ends_sharing, narrowest_prices
 from market.tariffs.narrowing import Narrower, find_narrowing
@@ -127,7 +129,8 @@ def test_an_own_feed_in_price_is_checked(cents):
 
 def test_the_narrowing_names_each_tariff_and_counts_the_hours_without_sharing(read):
     spot = {JUNE: np.repeat(SPOT_CENTS * 10_000, 4).astype(np.int64)}
-    found = find_narrowing(read(DYNAMIC_INSIDE), JUNE, spot, 123_100)
+    tariff = read(DYNAMIC_INSIDE).with_admissions([Admission(own_feed_in_nano_per_wh=123_100)])
+    found = find_narrowing(tariff, JUNE, spot)
     assert found.narrowers == [
         Narrower(tariff="Heat pump", narrowed_hours=24, mean_cents=6.83, closed_hours=0),
         Narrower(tariff="Dynamic", narrowed_hours=24, mean_cents=8.58, closed_hours=2),

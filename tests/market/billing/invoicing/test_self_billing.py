@@ -8,10 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bank.files import write_bank_files
-from market.billing.choices import Choice
 from market.billing.customers import Language
 from market.billing.invoicing.documents import write_invoice
 from market.billing.invoicing.self_billing import vat_status
+from market.tariffs.choices import Choice
 from market.tariffs.invoice_lines import SERVICES, InvoiceLine, make_invoice, with_producer_vat
 from tests.market.billing.hamlet import CUSTOMERS, FIRST, HOMES, TODAY, Hamlet
 from tests.market.billing.papers import issued_for, march, printed

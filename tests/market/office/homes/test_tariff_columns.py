@@ -4,10 +4,14 @@ from datetime import date
 
 import pytest
 
+from chaincode.api.versions import NEWEST_RULES
 from market.office.customers.customer_cells import cells_of
 from market.office.homes.importing import export_homes
+from market.office.invoice_runs.tariff_entry import note_opened
+from market.tariffs.admission import Admission
 from tests.market.billing.several_tariffs import TARIFFS
 from tests.market.office.homes.importing import records, said, take, town  # noqa: F401
+from tests.market.service.town import FIRST, OPENS
 
 # ruff: noqa: F811 - the fixtures are imported
 
@@ -17,6 +21,8 @@ HEADING = "home;name;tariff;feed_in_cents_per_kwh;shares;tariff_since\n"
 @pytest.fixture(autouse=True)
 def _tariffs(town):
     (town.path / "tariff.yaml").write_text(TARIFFS)
+    town.tariffs.add(town.stated_tariff(), FIRST)
+    town.tariffs.admit(Admission(unused=frozenset({"heat pump"})), FIRST)
 
 
 def choices_of(records, home="ann"):
@@ -42,14 +48,96 @@ def test_a_first_day_can_be_corrected_in_both_directions_and_a_change_taken_back
     assert choices_of(records) == []
 
 
-def test_a_change_without_a_day_leaves_invoiced_months_alone(records, take, monkeypatch):
+LATER = date(2024, 9, 3)
+"""A day on which the homes' first days are closed, so that they count as billed."""
+
+
+def test_a_change_without_a_day_applies_from_tomorrow_once_the_home_has_a_bill(records, take):
+    take(f"{HEADING}ann;Ann;Dynamic;;;\n", apply=True)
+    take("home;tariff\nann;Heat pump\n", apply=True)
+    assert choices_of(records) == [("Heat pump", None, True, "")]
+    [change] = take("home;feed_in_cents_per_kwh\nann;9\n", apply=True, today=LATER).changed
+    assert choices_of(records)[1:] == [("Heat pump", 90_000, True, "2024-09-04")]
+    assert [str(each.message()) for each in change.prices] == [
+        "until 2024-09-03: Heat pump, supply at 18 to 22 cents, feed-in at 8.03 cents",
+        "from 2024-09-04: Heat pump, supply at 18 to 22 cents, feed-in at 9 cents",
+    ]
+
+
+def test_only_a_typed_day_corrects_invoices(take, monkeypatch):
     take(f"{HEADING}ann;Ann;Heat pump;;;\n", apply=True)
     monkeypatch.setattr("market.office.homes.tariff_changes.invoiced_through", lambda *_: date(2024, 6, 1))
-    assert said(take("home;address;tariff\nann;Road 1;Dynamic\n", apply=True).warnings) == []
-    assert choices_of(records) == [("Heat pump", None, True, ""), ("Dynamic", None, True, "2024-07-01")]
-    assert said(take("home;tariff_since\nann;2024-06-20\n").warnings) == [
+    assert said(take("home;address;tariff\nann;Road 1;Dynamic\n", apply=True, today=LATER).warnings) == []
+    assert said(take("home;tariff_since\nann;2024-06-20\n", today=LATER).warnings) == [
         "2 tariff_since: lies in a month that is invoiced, so invoices are corrected"
     ]
+
+
+@pytest.mark.parametrize(
+    ("row", "expected"),
+    [
+        ("Heat pump;9;;2024-06-05", [("", 90_000, "2024-06-05"), ("Heat pump", 90_000, "2024-07-01")]),
+        ("Heat pump;9;;2024-07-01", [("Heat pump", 90_000, "2024-07-01")]),
+        ("Dynamic;;;2024-06-05", [("Dynamic", None, "2024-06-05")]),
+        ("Dynamic;;;2024-07-01", [("Dynamic", None, "2024-07-01")]),
+        ("Dynamic;;;2024-08-01", [("Heat pump", None, "2024-07-01"), ("Dynamic", None, "2024-08-01")]),
+    ],
+)
+def test_a_changed_cell_leaves_the_other_histories_alone_however_often_it_is_imported(
+    records, take, row, expected
+):
+    take(f"{HEADING}ann;Ann;Heat pump;;;2024-07-01\n", apply=True)
+    for _ in range(2):
+        take(f"{HEADING}ann;Ann;{row}\n", apply=True, today=LATER)
+        assert [(name, price, day) for name, price, _, day in choices_of(records)] == expected
+
+
+@pytest.mark.parametrize("is_of_last_release", [False, True])
+def test_the_day_of_an_export_does_not_date_a_change(town, records, take, is_of_last_release):
+    take(f"{HEADING}ann;Ann;Heat pump;;;2024-06-10\n", apply=True)
+    exported = export_homes(town, records, separator=";").decode()
+    assert ";Heat pump;;;;2024-06-10\r\n" in exported
+    if is_of_last_release:
+        exported = exported.replace(";tariff_changed_on", "").replace(";2024-06-10", "2024-06-10")
+        exported = exported.replace(";;;;;\r\n", ";;;;\r\n")
+    assert take(exported.replace("Heat pump", "Dynamic"), apply=True, today=LATER).is_applied
+    assert choices_of(records) == [
+        ("Heat pump", None, True, "2024-06-10"),
+        ("Dynamic", None, True, "2024-09-04"),
+    ]
+
+
+@pytest.mark.parametrize("today", [OPENS, LATER])
+def test_the_preview_says_that_an_older_list_reverses_a_change(take, today):
+    original = f"address;{HEADING}Road 1;ann;Ann;;;;\n"
+    take(original, apply=True)
+    assert "reverses" not in str(take("home;tariff\nann;Dynamic\n", apply=True, today=today).warnings)
+    [warning] = said(take(original, today=today).warnings)
+    assert warning.startswith("2 tariff: this reverses the change that was entered on")
+
+
+def test_the_preview_says_that_a_coming_change_is_dropped(take):
+    take(f"address;{HEADING}Road 1;ann;Ann;;7;;2024-12-01\n", apply=True)
+    warnings = said(take("home;feed_in_cents_per_kwh\nann;6\n", today=LATER).warnings)
+    assert warnings == ["2 feed_in_cents_per_kwh: this replaces the later change from 2024-12-01"]
+
+
+def test_the_preview_shows_the_prices_of_new_homes(take):
+    result = take("meter;name;tariff;feed_in_cents_per_kwh\nM1;Ida;;\nM2;Jan;Dynamic;7\n")
+    assert [str(period.message()) for home in result.new for period in home.prices] == [
+        "from 2024-06-02: Town, supply at 29 cents, feed-in at 8.03 cents",
+        "from 2024-06-02: Dynamic, supply at spot prices, feed-in at 7 cents; stays outside, because the "
+        "tariff says shares: false",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("row", "is_said"), [("12;2024-06-03", True), ("12;2024-06-09", False), ("7;", False)]
+)
+def test_the_preview_says_if_the_utility_bears_a_difference_on_open_days(town, take, row, is_said):
+    note_opened(town, date(2024, 6, 8), NEWEST_RULES)
+    result = take(f"home;name;feed_in_cents_per_kwh;tariff_since\nann;Ann;{row}\n")
+    assert ("up to 2024-06-08 are open already" in str(result.warnings)) == is_said
 
 
 @pytest.mark.parametrize(
@@ -81,9 +169,13 @@ def test_a_clerk_needs_the_permission_for_prices(take):
         (";12,31;no;", ""),
         ("Dynamic;12,31;;", ""),
         (";7;;", ""),
+        (";17,01;;", "17.01 cents raises the market's"),
+        (";17,02;;", "17.02 cents is above the middle of the main tariff's spread, so homes with it stay"),
+        (";17,02;yes;", "17.02 cents raises the market's"),
+        ("Heat pump;;;", "Heat pump narrows the prices in 8760 hours"),
     ],
 )
 def test_the_preview_says_what_a_price_does_to_the_neighbours(take, cells, warning):
-    warnings = said(take(f"address;{HEADING}Road 1;ann;Ann;{cells}\n").warnings)
+    warnings = said(take(f"address;{HEADING}Road 1;ann;Ann;{cells}2024-07-01\n").warnings)
     assert len(warnings) == bool(warning)
     assert warning in "".join(warnings)
