@@ -40,3 +40,16 @@ def test_a_clerk_accepts_the_hourly_readings_that_the_page_has_shown(portal, sig
     assert staff.post(HELD, data=form).status_code == 303
     assert staff.post(HELD, data=form).status_code == 422
     assert readings_of(portal.town, portal.records, FIRST).known["ann"].net_wh == [300] * 96
+
+
+def test_each_unread_file_is_on_one_of_the_pages(portal, sign_in, monkeypatch):
+    monkeypatch.setattr("market.portal.paging.ROWS", 1)
+    for name, kwh in (("first.csv", "1.2"), ("second.csv", "1.6")):
+        write_readings(portal.town.inbox / name, meters=["AT1"], kwh=kwh)
+    import_inbox(portal.town, portal.records)
+    staff = sign_in("", Role.STAFF)
+    first = staff.get(HELD)
+    assert f'href="{HELD}?files-page=2#unread"' in first.text
+    second = staff.get(f"{HELD}?files-page=2")
+    assert hidden_fields(first)["file"].endswith("first.csv")
+    assert hidden_fields(second)["file"].endswith("second.csv")
