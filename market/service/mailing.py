@@ -5,13 +5,12 @@ import threading
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 from sqlalchemy.exc import DBAPIError
 
 from market.billing.invoicing.numbering import InvoicesHeld
-from market.billing.letters.outbox import MailBusy, Mailing, MailState, read_reason
+from market.billing.letters.outbox import MailBusy, Mailing, MailState
 from market.office.changes.change_log import follow_files
 from market.office.changes.change_notices import send_notices
 from market.office.changes.log_verification import HeadRecorder
@@ -75,7 +74,7 @@ async def keep_logging(market: Market, tasks: Supervisor) -> None:
     await tasks.repeat(CHANGES, lambda: asyncio.gather(asyncio.to_thread(look), record()), every_s=CHANGES_S)
 
 
-def judge_mailings(folder: Path, mailings: Sequence[Mailing], *, now_s: int) -> Check:
+def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
     """Return the health check for e-mails that failed in the last week, or are waiting for a retry."""
     failed = [
         each
@@ -87,7 +86,7 @@ def judge_mailings(folder: Path, mailings: Sequence[Mailing], *, now_s: int) -> 
         return UNSENT.ok(Message("none has failed within a week"))
     last = failed[-1]
     has_reason = last.reason and last.state is not MailState.DAMAGED
-    reason = read_reason(folder, last) if has_reason else last.state.sentence
+    reason = last.reason if has_reason else last.state.sentence
     return UNSENT.warning(prefixed(some_of([each.document for each in failed]), message_of(reason)))
 
 
@@ -107,12 +106,12 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
                     log.warning(
                         "an e-mail is not sent",
                         document=mailing.document,
-                        reason=mailing.reason or mailing.state,
+                        reason=str(mailing.reason) or mailing.state,
                     )
                 # Stop, because a broken server would leave all further e-mails in the same unknown state.
                 if stop.is_set() or mailing.state is MailState.UNSURE:
                     break
-        return judge_mailings(market.town.invoices, room.dispatch.states(), now_s=room.now_s)
+        return judge_mailings(room.dispatch.states(), now_s=room.now_s)
 
     async def look() -> None:
         tasks.report(await asyncio.to_thread(send))

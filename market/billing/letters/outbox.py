@@ -18,9 +18,8 @@ from pathlib import Path
 from typing import Final, Literal
 
 import msgspec
+from msgspec.structs import asdict, replace
 
-from chaincode.api import Record
-from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError, damaged_file
@@ -29,7 +28,7 @@ from market.billing.invoicing.numbering import issued_numbers
 from market.billing.letters.reminders import read_reminder, reminder_numbers
 from wattloom.file_locks import lock_file
 from wattloom.formats import read_stated
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, message_of
 
 MAIL: Final = "mail"
 PRINTED: Final = f"{MAIL}/printed.json"
@@ -65,11 +64,12 @@ class MailState(StrEnum):
         }[self]
 
 
-class Mailing(Record, frozen=True, kw_only=True):
+class Mailing(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The state of one document's e-mail.
 
     Fields
     ------
+    format : 2 if the reason is stored as a message, otherwise 1
     document : such as invoice-17
     first_s, last_s : the first and the latest attempt, Unix seconds; 0 before the first
     reason : the server's answer if it did not take the message, or the file that cannot be read
@@ -81,6 +81,16 @@ class Mailing(Record, frozen=True, kw_only=True):
     address: str = ""
     first_s: int = 0
     last_s: int = 0
+    reason: Text = ""
+
+    def in_english(self) -> "ListedMailing":
+        """Return the state as it is printed in JSON."""
+        return ListedMailing(**asdict(self) | {"reason": str(self.reason)})
+
+
+class ListedMailing(Mailing, frozen=True, kw_only=True):
+    """The state of one document's e-mail, with the reason in English."""
+
     reason: str = ""
 
 
@@ -121,7 +131,7 @@ def read_mailings(folder: Path, since: date | None) -> dict[str, Mailing]:
                         break  # lower numbers are older
                     found[name] = Mailing(document=name)
                 except BillingError as damage:
-                    found[name] = Mailing(document=name, reason=str(damage))
+                    found[name] = Mailing(document=name, reason=message_of(damage))
     return {name: found[name] for name in sorted(found, key=split_name)}
 
 
@@ -146,12 +156,22 @@ def _read_before(_folder: Path) -> dict[str, tuple[str, Mailing]]:
 
 def _read_mailing(file: Path) -> Mailing:
     try:
-        read_stated(data := file.read_bytes(), file, known=1)
-        return decode(data, Mailing)
-    except MalformedRecord:  # a damaged record shows only that sending had begun
-        return Mailing(document=file.stem, state=MailState.UNSURE, reason=str(RECORD_DAMAGED))
+        read_stated(data := file.read_bytes(), file, known=2)
+        mailing = msgspec.json.decode(data, type=Mailing)
+    except (ValueError, RecursionError):  # a damaged record shows only that sending had begun
+        return Mailing(document=file.stem, state=MailState.UNSURE, reason=RECORD_DAMAGED)
     except OSError as error:
         raise damaged_file(file, error) from error
+    return _with_reason_file(mailing, file.with_suffix(".reason")) if mailing.reason else mailing
+
+
+def _with_reason_file(mailing: Mailing, file: Path) -> Mailing:
+    """Return a state with the message that release 0.11.0 has stored beside its English reason."""
+    with suppress(OSError, msgspec.DecodeError):
+        stored = msgspec.json.decode(file.read_bytes(), type=Message)
+        if str(stored) == mailing.reason:  # otherwise the file is about an earlier attempt
+            return replace(mailing, reason=stored)
+    return mailing
 
 
 def written_on(folder: Path, kind: str, number: int) -> date:
@@ -173,25 +193,11 @@ def split_name(document: str) -> tuple[str, int]:
 
 def record(folder: Path, mailing: Mailing) -> Mailing:
     """Store a document's state durably, and return it."""
-    files.replace(folder / MAIL / f"{mailing.document}.json", encode(mailing), mode=files.PRIVATE)
+    mailing = replace(mailing, format=2 if isinstance(mailing.reason, Message) else 1)
+    content = msgspec.json.encode(mailing, order="sorted")
+    files.replace(folder / MAIL / f"{mailing.document}.json", content, mode=files.PRIVATE)
     files.sync_folder(folder / MAIL)
     return mailing
-
-
-def record_reason(folder: Path, document: str, reason: Message) -> None:
-    """Store why an e-mail has failed, for pages; apart, because earlier releases refuse a new field."""
-    files.replace(folder / MAIL / f"{document}.reason", msgspec.json.encode(reason), mode=files.PRIVATE)
-
-
-def read_reason(folder: Path, mailing: Mailing) -> Text:
-    """Return the `reason` of an e-mail as a message if that is stored, or else as it is."""
-    with suppress(OSError, msgspec.DecodeError):
-        stored = msgspec.json.decode(
-            (folder / MAIL / f"{mailing.document}.reason").read_bytes(), type=Message
-        )
-        if str(stored) == mailing.reason:
-            return stored
-    return mailing.reason
 
 
 def printed_documents(folder: Path) -> set[str]:
@@ -222,4 +228,4 @@ def doubt_unsent(folder: Path, since: date | None) -> None:
     """After a restore, mark pending e-mails as `UNSURE`, because the lost machine may have sent them."""
     for mailing in read_mailings(folder, since).values():
         if mailing.state is MailState.WAITING:
-            record(folder, Mailing(document=mailing.document, state=MailState.UNSURE, reason=str(RESTORED)))
+            record(folder, Mailing(document=mailing.document, state=MailState.UNSURE, reason=RESTORED))

@@ -130,7 +130,7 @@ def mail(
             named = room.chosen(documents, again=True) if documents else known.values()
             found = [known.get(each.document, each) for each in named]
     if as_json:
-        show_json(found)
+        show_json([each.in_english() for each in found])
     elif found or not problem:
         _show_mailings(found, is_named=bool(documents))
     if problem:

@@ -6,7 +6,7 @@ is derived here, so that no change of an address or a setting can take a documen
 
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
 from pathlib import Path
@@ -29,7 +29,7 @@ from market.office.customers.lookup import customers_of
 from market.storage.folder import Town
 from market.storage.mail import ascii_address
 from market.storage.records import Records
-from wattloom.messages import Message, Remedy, Text, message_of
+from wattloom.messages import Message, Remedy, message_of
 
 DAMAGED: Final = ".damaged"
 """The suffix of an empty file in `MAIL`. It says which PDFs to check again, since checking all takes long."""
@@ -55,7 +55,6 @@ class Dispatch:
     town: Town
     records: Records
     today: date
-    _damage: dict[str, Message] = field(default_factory=dict, init=False)
 
     def states(self) -> list[Mailing]:
         """Return every invoice and reminder with its state, by kind and number."""
@@ -77,10 +76,6 @@ class Dispatch:
                 else:
                     found.append(self._undelivered(mailing, is_suspect=name in suspects))
         return found
-
-    def reason_of(self, mailing: Mailing) -> Text:
-        """Return the `reason` of one of the `states` for a page."""
-        return self._damage.get(mailing.document) or outbox.read_reason(self.town.invoices, mailing)
 
     def offered(self) -> list[Mailing]:
         """Return the documents for which an e-mail is to be tried. The attempt stores its outcome."""
@@ -177,8 +172,7 @@ class Dispatch:
             if mailing.state is MailState.WAITING and not (self.town.mail and self.address_of(name)):
                 return replace(mailing, state=MailState.BY_POST, reason="")
         except BillingError as damage:  # one record must not close the list of all documents
-            self._damage[name] = message_of(damage)
-            return replace(mailing, reason=str(damage))
+            return replace(mailing, reason=message_of(damage))
         return mailing
 
     def _is_damaged(self, document: str) -> bool:

@@ -1,14 +1,12 @@
 """Send invoices and reminders by e-mail, each once. Only a clerk sends one again."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from identity.errors import KeyFileError
 from market.billing.bills.key import SAME_FORM, BillingError
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.numbering import issued_numbers, require_resumed
@@ -129,13 +127,13 @@ class PostRoom:
                     letter = self._letter(mailing.document)
                 except BillingError as damage:
                     # Only report this, because the document may be too old to be sent anyway.
-                    yield replace(mailing, reason=str(damage))
+                    yield replace(mailing, reason=message_of(damage))
                     continue
                 try:
                     done = outbox.record(self.town.invoices, self._send(settings, utility, mailing, letter))
                 except DamagedDocuments as damage:  # one file must not hold up the others
                     outbox.record(self.town.invoices, replace(mailing, last_s=self.now_s))
-                    yield replace(mailing, state=MailState.DAMAGED, reason=str(damage))
+                    yield replace(mailing, state=MailState.DAMAGED, reason=message_of(damage))
                     continue
                 if documents:
                     texts = {"document": done.document, "email": done.address}
@@ -176,19 +174,15 @@ class PostRoom:
                 outbox.record(self.town.invoices, before)
                 raise
             except SenderRefused as error:  # no week ends this, because the address is not at fault
-                return self._failed(mailing, MailState.WAITING, error)
+                return replace(mailing, state=MailState.WAITING, reason=message_of(error))
             except NotSent as error:
                 is_over = self.now_s - mailing.first_s > GIVE_UP_AFTER_S
-                return self._failed(mailing, MailState.REFUSED if is_over else MailState.WAITING, error)
+                state = MailState.REFUSED if is_over else MailState.WAITING
+                return replace(mailing, state=state, reason=message_of(error))
             except MailError as error:
                 state = MailState.REFUSED if isinstance(error, MailRefused) else MailState.UNSURE
-                return self._failed(mailing, state, error)
+                return replace(mailing, state=state, reason=message_of(error))
         return replace(mailing, state=MailState.SENT)
-
-    def _failed(self, mailing: Mailing, state: MailState, error: MailError) -> Mailing:
-        with suppress(KeyFileError):  # the state matters more than its translation
-            outbox.record_reason(self.town.invoices, mailing.document, message_of(error))
-        return replace(mailing, state=state, reason=str(error))
 
     def _letter(self, document: str) -> _Letter:
         dispatch = self.dispatch

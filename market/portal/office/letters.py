@@ -1,5 +1,6 @@
 """The pages Reminders and E-mail; for staff."""
 
+from collections.abc import Sequence
 from itertools import islice
 from typing import Final, cast
 
@@ -8,7 +9,7 @@ from flask import Blueprint, Response, g, redirect, render_template, request, ur
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
-from market.billing.letters.outbox import Mailing, MailState, read_mailings
+from market.billing.letters.outbox import ListedMailing, Mailing, MailState, read_mailings
 from market.billing.letters.reminders import pdf_of, read_reminder, reminder_numbers
 from market.office.bank.reminders import (
     ListedReminder,
@@ -30,7 +31,6 @@ from market.portal.language import gettext, translated
 from market.portal.office.bank import at_desk
 from market.portal.office.message_words import answer_text
 from market.portal.paging import page_of
-from wattloom.messages import Text
 
 bp = Blueprint("letters", __name__)
 
@@ -56,7 +56,7 @@ class MailPage(msgspec.Struct, frozen=True, kw_only=True):
     has_server: bool
     is_automatic: bool
     counts: dict[MailState, int]
-    unsent: list[Mailing]
+    unsent: list[ListedMailing]
     last_s: int
     page: int = 1
     pages: int = 1
@@ -99,7 +99,8 @@ def reminder_pdf(number: int) -> Response:
 @bp.get("/office/mail.json", endpoint="mail_as_json")
 def mail() -> PageResponse[MailPage]:
     """Show which invoices and reminders have not been sent by e-mail, and why."""
-    return show("mail.html", _mail())
+    figures, unsent = _mail()
+    return show("mail.html", figures, unsent=unsent)
 
 
 @bp.post("/office/mail")
@@ -117,7 +118,8 @@ def send() -> ResponseReturnValue:
     if "again" in form and any(attempts_s.get(name, 0) > seen_s for name in named):
         raise ConsoleError(gettext("This document has been sent meanwhile. Open the page again."), 409)
     sent = list(islice(room.send(named, again="again" in form), MAX_SENT))
-    return render_template("mail.html", figures=_mail(), sent=sent)
+    figures, unsent = _mail()
+    return render_template("mail.html", figures=figures, unsent=unsent, sent=sent)
 
 
 @bp.get("/office/mail/<name>.pdf")
@@ -148,12 +150,6 @@ def redraw() -> ResponseReturnValue:
     return redirect(url_for(".mail"), 303)
 
 
-@bp.app_template_global()
-def mail_reason(mailing: Mailing) -> Text:
-    """Return why one of the page's documents was not sent."""
-    return _dispatch().reason_of(mailing)
-
-
 def _dispatch() -> Dispatch:
     if "dispatch" not in g:
         portal = the_portal()
@@ -172,7 +168,8 @@ def _reminders() -> RemindersPage:
     )
 
 
-def _mail() -> MailPage:
+def _mail() -> tuple[MailPage, Sequence[Mailing]]:
+    """Return the page's figures, and its unsent documents with reasons that the page can translate."""
     town = the_portal().town
     settings = town.mail
     found = list[Mailing]()
@@ -183,14 +180,15 @@ def _mail() -> MailPage:
         batches, problem = [], answer_text(error)
     unsent = [each for each in reversed(found) if each.state not in {MailState.SENT, MailState.PRINTED}]
     page = page_of(sorted(unsent, key=lambda each: each.state in {MailState.BY_POST, MailState.OUTDATED}))
-    return MailPage(
+    figures = MailPage(
         has_server=settings is not None,
         is_automatic=bool(settings and settings.invoices_from),
         counts={state: sum(each.state is state for each in found) for state in MailState},
-        unsent=list(page.rows),
+        unsent=[each.in_english() for each in page.rows],
         page=page.number,
         pages=page.pages,
         by_post=batches,
         problem=problem,
         last_s=max((each.last_s for each in found), default=0),
     )
+    return figures, page.rows

@@ -68,7 +68,7 @@ def check_meters(moment: CheckMoment, records: Records) -> Iterator[Check]:
                     "%(meter)s on %(day)s (%(detail)s)",
                     meter=meters[finding.lfdi].meter,
                     day=moment.day(finding.day_start_s),
-                    detail=message_of(finding.text),
+                    detail=message_of(finding.reason),
                 )
             )
     households = records.households()

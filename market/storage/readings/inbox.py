@@ -417,9 +417,8 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
 
 
 def _load_note(path: Path) -> FileNote:
-    text = path.read_bytes()
-    sentences = text.decode(errors="replace").splitlines()
-    content = load_content(path.with_suffix(""), text) or content_of_text(sentences)
+    sentences = path.read_bytes().decode(errors="replace").splitlines()
+    content = load_content(path.with_suffix("")) or content_of_text(sentences)
     return FileNote(path, path.parent.name == REFUSED, sentences, content)
 
 

@@ -1,11 +1,9 @@
 """The note on a meter file that was refused, used in part, or has warnings.
 
 A note is the text file `FILE.txt` beside its meter file, which operators read and may delete. The hidden file
-`.FILE.json` has the same as data, for pages and for the inbox. It counts only as long as the text is
-unchanged, because an earlier release rewrites or deletes a note without it.
+`.FILE.json` has the same as data, for pages and for the inbox.
 """
 
-import hashlib
 import re
 from collections.abc import Sequence
 from contextlib import suppress
@@ -46,7 +44,6 @@ class NoteContent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _StoredNote(msgspec.Struct, frozen=True):
-    text_sha256: str
     content: NoteContent
 
 
@@ -68,20 +65,19 @@ def save_note(file: Path, sentences: Sequence[str], content: NoteContent) -> Non
     text = "".join(f"{shortened(sentence)}\n" for sentence in sentences)
     # A terminal would interpret control characters.
     text = re.sub(r"[\x00-\x09\x0b-\x1f\x7f-\x9f]", "\N{REPLACEMENT CHARACTER}", text)
-    encoded = text.encode(errors="replace")
-    with suppress(UnicodeEncodeError):  # a folder's name is no UTF-8; the text alone serves then
-        stored = _StoredNote(hashlib.sha256(encoded).hexdigest(), content)
-        _data_file(file).write_bytes(msgspec.json.encode(stored))
-    file.with_name(f"{file.name}{NOTE}").write_bytes(encoded)
-
-
-def load_content(file: Path, text: bytes) -> NoteContent | None:
-    """Return the content of the note on a file; None if none was stored with this text."""
     try:
-        stored = msgspec.json.decode(_data_file(file).read_bytes(), type=_StoredNote)
+        _data_file(file).write_bytes(msgspec.json.encode(_StoredNote(content)))
+    except UnicodeEncodeError:  # a folder's name is no UTF-8; the text alone serves then
+        _data_file(file).unlink(missing_ok=True)
+    file.with_name(f"{file.name}{NOTE}").write_bytes(text.encode(errors="replace"))
+
+
+def load_content(file: Path) -> NoteContent | None:
+    """Return the content of the note on a file; None if the note has only its text."""
+    try:
+        return msgspec.json.decode(_data_file(file).read_bytes(), type=_StoredNote).content
     except (OSError, msgspec.DecodeError):
         return None
-    return stored.content if stored.text_sha256 == hashlib.sha256(text).hexdigest() else None
 
 
 def delete_note(file: Path) -> None:

@@ -63,7 +63,7 @@ def take_signed(
     slots = calendar.slots_of(day)
 
     def refuse(kind: FindingKind, reason: Message) -> MeterRefused:
-        records.put_findings([MeterFinding.of(meter.lfdi, slots.start, kind, now_s, reason)])
+        records.put_findings([MeterFinding(meter.lfdi, slots.start, kind, now_s, reason)])
         return MeterRefused(reason)
 
     # (1) of a meter that still counts, and leads to a manufacturer that is still trusted
@@ -144,12 +144,12 @@ def apply_signed(town: Town, records: Records, day: date, *, now_s: int) -> None
         # A home's day that is too high is held for a clerk. That of an empty flat would replace a file's.
         connected = by_meter.get(meter.meter) or homes
         if counts and not own and (overload := _overload(signed.reading, connected, slots)):
-            findings.append(MeterFinding.of(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, overload))
+            findings.append(MeterFinding(meter.lfdi, slots.start, FindingKind.REFUSED, now_s, overload))
             continue
         filed = _filed(signed, own, stored, slots)
         if counts and (difference := _difference(filed, signed.reading)):
             findings.append(
-                MeterFinding.of(meter.lfdi, slots.start, FindingKind.CONTRADICTED, now_s, difference)
+                MeterFinding(meter.lfdi, slots.start, FindingKind.CONTRADICTED, now_s, difference)
             )
         newest = whole_day(signed.filed, len(slots))
         accepted.append((meter, replace(signed, filed=newest.improved_by(filed))))

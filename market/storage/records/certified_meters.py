@@ -14,7 +14,7 @@ from market.smart_meter.reports import Readiness
 from market.storage.records.changes import count_change
 from market.storage.records.part import RecordsPart
 from market.storage.records.tables import certified_meters, meter_findings, put_rows, signed_days
-from wattloom.messages import Message, Text
+from wattloom.messages import Message, Text, message_of
 
 _encode = msgspec.json.encode
 
@@ -73,27 +73,13 @@ class FindingKind(StrEnum):
 
 
 class MeterFinding(NamedTuple):
-    """The newest finding of one kind about a meter's day; `at_s` is when it was made.
-
-    `message` is the `detail` with its values apart, for pages; a finding of an earlier release has none.
-    """
+    """The newest finding of one kind about a meter's day; `at_s` is when it was made."""
 
     lfdi: str
     day_start_s: int
     kind: FindingKind
     at_s: int
-    detail: str
-    message: Message | None = None
-
-    @classmethod
-    def of(cls, lfdi: str, day_start_s: int, kind: FindingKind, at_s: int, reason: Message) -> "MeterFinding":
-        """Return a finding with its reason."""
-        return cls(lfdi, day_start_s, kind, at_s, str(reason)[:200], reason)
-
-    @property
-    def text(self) -> Text:
-        """The reason, in the form that a page can translate."""
-        return self.message or self.detail
+    reason: Text
 
 
 _LAST_SIGNED: Final = select(  # one look into the index for each meter; `max` by group would read all of it
@@ -185,13 +171,15 @@ class MeterRecords(RecordsPart):
 
 
 def _finding(row: Row[Any]) -> MeterFinding:
-    message = msgspec.json.decode(row.message, type=Message) if row.message else None
-    return MeterFinding(row.lfdi, row.day_start_s, FindingKind(row.kind), row.at_s, row.detail, message)
+    # Releases before 0.11.0 have stored only the English `detail`.
+    reason = msgspec.json.decode(row.message, type=Message) if row.message else row.detail
+    return MeterFinding(row.lfdi, row.day_start_s, FindingKind(row.kind), row.at_s, reason)
 
 
 def _finding_row(finding: MeterFinding) -> dict[str, object]:
-    message = msgspec.json.encode(finding.message) if finding.message else None
-    return finding._asdict() | {"kind": finding.kind.value, "message": message}
+    row = finding._asdict()
+    message = msgspec.json.encode(message_of(row.pop("reason")))
+    return row | {"kind": finding.kind.value, "detail": "", "message": message}
 
 
 def _meter(stored: bytes) -> CertifiedMeter:

@@ -172,7 +172,7 @@ async def test_the_senders_fault_lets_documents_wait_until_it_is_mended(office, 
     send(office)
     first, _ = send(office, after_s=8 * DAY_S)
     assert states(office) == ["waiting"] * 2
-    assert f"{answer[4:]}; the fault is the sender's" in first.reason
+    assert f"{answer[4:]}; the fault is the sender's" in str(first.reason)
     setattr(inbox, stage, "250 OK")
     send(office, after_s=9 * DAY_S)
     assert len(inbox) == 2
@@ -181,8 +181,8 @@ async def test_the_senders_fault_lets_documents_wait_until_it_is_mended(office, 
 async def test_the_servers_reason_is_one_short_line_without_the_recipient(office, inbox):
     inbox.recipient_answer = f"550-5.1.1 <ann@example.org>: \x1b[2Junknown\r\n550 {'x' * 400}"
     [refused] = send(office, "invoice-1")
-    assert refused.reason.startswith("the mail server answers 550: 5.1.1 (address) [2Junknown xxx")
-    assert len(refused.reason) < 350
+    assert str(refused.reason).startswith("the mail server answers 550: 5.1.1 (address) [2Junknown xxx")
+    assert len(str(refused.reason)) < 350
 
 
 async def test_an_international_domain_is_sent_in_its_ascii_form(office, inbox):
@@ -209,10 +209,7 @@ async def test_a_wrong_password_and_a_lost_pdf_lose_nothing(office, inbox, sampl
     (office.folder / sample.month / "ann-1.pdf").unlink()
     send(office)
     assert states(office) == ["damaged", "sent"]
-    assert (
-        "invoice-1: Its PDF is lost"
-        in judge_mailings(office.town.invoices, mailings_of(office), now_s=NOW_S).sentence
-    )
+    assert "invoice-1: Its PDF is lost" in judge_mailings(mailings_of(office), now_s=NOW_S).sentence
 
 
 async def test_a_damaged_record_of_one_email_holds_up_no_other(office, inbox):
@@ -236,9 +233,9 @@ async def test_a_server_that_keeps_hanging_up_does_not_cost_the_whole_batch(offi
 async def test_a_damaged_document_is_named_and_holds_up_no_other(office, inbox):
     whole = (file := office.folder / "issued" / "1.json").read_bytes()
     file.write_bytes(whole[:100])
-    assert "1.json" in send(office)[0].reason
+    assert "1.json" in str(send(office)[0].reason)
     assert states(office) == ["waiting", "sent"]
-    assert "invoice-1: " in judge_mailings(office.town.invoices, mailings_of(office), now_s=NOW_S).sentence
+    assert "invoice-1: " in judge_mailings(mailings_of(office), now_s=NOW_S).sentence
     file.write_bytes(whole)
     send(office)
     assert states(office) == ["sent"] * 2

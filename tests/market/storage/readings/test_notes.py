@@ -1,5 +1,6 @@
 """The notes on meter files: their data beside the text, and the notes of earlier releases."""
 
+import json
 from contextlib import closing
 
 import pytest
@@ -80,11 +81,11 @@ def test_a_homes_file_from_before_the_upgrade_is_not_imported_again(town, record
     assert take_again(town, records, has_new_meters=True) == []
 
 
-def test_the_data_of_a_note_does_not_count_once_an_earlier_release_has_rewritten_its_text(town, records):
-    write_readings(town.inbox / "old.csv", meters=["AT9"])
-    import_inbox(town, records)
+def test_the_data_of_a_note_of_release_0_11_is_read_despite_its_hash(town, records):
     leave_earlier_note(town, "AT8", town.inbox)
-    assert only_note(town).content.unknown_meters == ["AT8"]
+    stored = {"text_sha256": "0" * 64, "content": {"unknown_meters": ["AT8"], "uploaded_by": "bob"}}
+    (town.inbox / "refused" / ".old.csv.json").write_text(json.dumps(stored))
+    assert only_note(town).content.uploaded_by == "bob"
 
 
 def test_damaged_data_leaves_a_note_as_its_text_has_it(town, records):
