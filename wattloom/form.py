@@ -43,9 +43,16 @@ class FieldError(WattloomError):
 
 
 class WrongField(ValueError):
-    """Raised by a record's own validation for an invalid field; `other` is a field it conflicts with."""
+    """Raised by a record's own validation for an invalid field; `other` is a field it conflicts with.
 
-    def __init__(self, place: str | Place, what: Text, *, other: Place | None = None) -> None:
+    `what` is wrong with the field: a message, or the sentence of one, with its `values`.
+    """
+
+    def __init__(
+        self, place: str | Place, what: Text, /, *, other: Place | None = None, **values: object
+    ) -> None:
+        if isinstance(what, str):
+            what = Message(what, remedy=None, **values)
         self.place: Place = (place,) if isinstance(place, str) else place
         self.what = what
         self.other = other

@@ -90,7 +90,7 @@ class _Filler:
         }
         for name, field in fields.items():
             if field.required and not given and not place:
-                raise WrongField(place, Message("is empty; write %(wanted)s", wanted=_wanted(kind)))
+                raise WrongField(place, "is empty; write %(wanted)s", wanted=_wanted(kind))
             if field.required and name not in given:
                 what = Message(
                     "lacks %(name)s; add it, with %(wanted)s", name=name, wanted=_wanted(field.type)
@@ -105,7 +105,7 @@ class _Filler:
                 raise WrongField(place, message_of(error.__cause__)) from error
             path = str(error).partition(" - at `$.")[2]
             inner = (path.removesuffix("`"),) if path else ()
-            raise WrongField((*place, *inner), Message("is not valid; correct the value")) from error
+            raise WrongField((*place, *inner), "is not valid; correct the value") from error
 
     def _unknown(self, name: object, given: object, known: list[str], place: Place) -> WrongField:
         """Return the error for an unknown field name, which may come from a stray comma in braces."""

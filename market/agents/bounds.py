@@ -14,7 +14,7 @@ from market.households.devices import MAX_WISH_WH
 from market.households.household import Household
 from market.households.kinds import KINDS
 from wattloom.form import WrongField
-from wattloom.messages import Message, Text, figure, message_of
+from wattloom.messages import Text, figure, message_of
 
 BOUNDS: Final[dict[str, Mapping[str, tuple[float, float]]]] = {each.name: each.bounds for each in KINDS}
 """The minimum and maximum of each numeric setting, by device."""
@@ -74,12 +74,10 @@ def _require(place: tuple[str, ...], value: float, least: float, most: float) ->
     if value is not UNSET and not least <= value <= most:  # type: ignore[comparison-overlap]
         raise WrongField(
             place,
-            Message(
-                "is %(value)s; write a number from %(least)s to %(most)s",
-                value=figure(value, "g"),
-                least=figure(least, "g"),
-                most=figure(most, "g"),
-            ),
+            "is %(value)s; write a number from %(least)s to %(most)s",
+            value=figure(value, "g"),
+            least=figure(least, "g"),
+            most=figure(most, "g"),
         )
 
 

@@ -12,24 +12,10 @@ import numpy as np
 import typer
 
 from identity.files import open_private
-from market.commands.meter_file_options import (
-    ClockOption,
-    Connections,
-    Counter,
-    Dates,
-    Direction,
-    HomeColumns,
-    LabelOption,
-    Layouts,
-    Meanings,
-    Part,
-    TimeZone,
-    UnitOption,
-    answers_of,
-)
+from market.commands.meter_file_options import FormatOptions, with_formats
 from market.local_time import local_time
 from market.meter_files.curves.coverage import Coverage, coverage_of, coverage_warnings
-from market.meter_files.curves.plausibility import MAX_IN_WHOLE_KWH, parse_connections
+from market.meter_files.curves.plausibility import MAX_IN_WHOLE_KWH
 from market.meter_files.curves.registers import in_steps
 from market.meter_files.findings import FileFindings, Treatment
 from market.meter_files.large.joining import netted
@@ -50,6 +36,7 @@ MAX_SHOWN = 40
 
 
 @app.command()
+@with_formats
 def check(
     file: Annotated[
         Path,
@@ -57,18 +44,7 @@ def check(
             help="Meter file or folder, such as june.csv: CSV, workbook, NEM12, Green Button, Parquet or zip."
         ),
     ],
-    time_zone: TimeZone = None,
-    label: LabelOption = None,
-    unit: UnitOption = None,
-    dates: Dates = None,
-    counter: Counter = None,
     as_json: AsJson = False,
-    direction: Direction = None,
-    meanings: Meanings = None,
-    home_columns: HomeColumns = False,
-    part: Part = None,
-    layouts: Layouts = None,
-    connections: Connections = None,
     draft: Annotated[
         Path | None,
         typer.Option(
@@ -76,26 +52,14 @@ def check(
             "and a question mark for each open question. Default: none is written."
         ),
     ] = None,
-    clock: ClockOption = None,
+    *,
+    formats: FormatOptions,
 ) -> None:
     """Show how each column of a meter file is read, and each home's use and generation."""
     if draft is not None and draft.exists():
         fail(f"--draft {draft}: exists already; name a new file")
-    answers = answers_of(
-        time_zone,
-        label,
-        unit,
-        dates,
-        counter,
-        direction=direction,
-        meanings=meanings,
-        home_columns=home_columns,
-        part=part,
-        layouts=layouts,
-        clock=clock,
-    )
     try:
-        found, coverage = survey(file, answers, parse_connections(connections or ()))
+        found, coverage = survey(file, formats.answers(), formats.connections_kw())
     except Unclear as question:
         _show_question(question, file, draft, as_json=as_json)
         raise
@@ -217,40 +181,19 @@ def _facts(home: Coverage, zone: tzinfo) -> dict[str, Any]:
 
 
 @app.command()
+@with_formats
 def convert(
     files: Annotated[list[Path], typer.Argument(help="Meter files, such as ann.csv bob.csv.")],
     to: Annotated[Path, typer.Option(help="New CSV file for all homes.")] = Path("homes.csv"),
-    time_zone: TimeZone = None,
-    label: LabelOption = None,
-    unit: UnitOption = None,
-    dates: Dates = None,
-    counter: Counter = None,
-    direction: Direction = None,
-    meanings: Meanings = None,
-    home_columns: HomeColumns = False,
-    part: Part = None,
-    layouts: Layouts = None,
-    connections: Connections = None,
-    clock: ClockOption = None,
+    *,
+    formats: FormatOptions,
 ) -> None:
     """Merge meter files into one CSV file that every command reads without options."""
     if to.is_file():
         fail(f"--to {to}: exists already, and would be lost; remove it, or name another")
     require_file("--to", to)
-    answers = answers_of(
-        time_zone,
-        label,
-        unit,
-        dates,
-        counter,
-        direction=direction,
-        meanings=meanings,
-        home_columns=home_columns,
-        part=part,
-        layouts=layouts,
-        clock=clock,
-    )
-    connections_kw = parse_connections(connections or ())
+    answers = formats.answers()
+    connections_kw = formats.connections_kw()
     found = [read_meter_file(file, answers, connections_kw=connections_kw) for file in files]
     ids = Tally(home.home_id for each in found for home in each.homes)
     if twins := sorted(home_id for home_id, count in ids.items() if count > 1):

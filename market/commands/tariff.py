@@ -3,7 +3,6 @@
 import json
 from calendar import monthrange
 from collections.abc import Sequence
-from contextlib import closing
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
@@ -15,9 +14,8 @@ import typer
 from msgspec.structs import replace
 
 from market.billing.home_tariffs import decide_admission
-from market.commands import meter_file_options as options
+from market.commands.meter_file_options import FormatOptions, with_formats
 from market.local_time import day_after, day_start_s, local_time
-from market.meter_files.curves.plausibility import parse_connections
 from market.meter_files.meter_file import NO_REGISTERS
 from market.simulation.sample_homes.billed_energy import alone, two_way_wh
 from market.simulation.sample_homes.measurements import MeasuredHome, read_homes
@@ -122,7 +120,7 @@ def check(
         market = Town(town)
         require_openable(market, found, today=datetime.now(found.zone).date())
         is_official = market.settings.is_official
-        with closing(market.records()) as records:
+        with market.records() as records:
             narrowing = narrowing_in(market, records, found, today)
     elif found.tariffs:
         # Without a market, each tariff is taken to have a home.
@@ -257,6 +255,7 @@ def show(tariff: AnyTariff, at: Day = None, named: Named = "", as_json: AsJson =
 
 
 @app.command()
+@with_formats
 def bill(
     readings: Annotated[
         Path, typer.Argument(help="Meter file, such as march.csv; see `wattloom readings check`.")
@@ -273,17 +272,8 @@ def bill(
     ] = None,
     named: Named = "",
     as_json: AsJson = False,
-    connection_kw: options.Connections = None,
-    layout: options.Layouts = None,
-    time_zone: options.TimeZone = None,
-    label: options.LabelOption = None,
-    unit: options.UnitOption = None,
-    dates: options.Dates = None,
-    counter: options.Counter = None,
-    direction: options.Direction = None,
-    read: options.Meanings = None,
-    home_columns: options.HomeColumns = False,
-    part: options.Part = None,
+    *,
+    formats: FormatOptions,
 ) -> None:
     """Bill homes that neither trade nor share, from their readings.
 
@@ -293,19 +283,8 @@ def bill(
     require_cents(terms, tariff)
     first, days = days_of(period)
     warn_of_end(tariff, first)
-    answers = options.answers_of(
-        time_zone,
-        label,
-        unit,
-        dates,
-        counter,
-        direction=direction,
-        meanings=read,
-        home_columns=home_columns,
-        part=part,
-        layouts=layout,
-    )
-    connections_kw = parse_connections(connection_kw or ())
+    answers = formats.answers()
+    connections_kw = formats.connections_kw()
     measured = read_homes(
         readings,
         answers,

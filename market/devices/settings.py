@@ -93,17 +93,15 @@ class DeviceEntities(_Table, frozen=True, kw_only=True):
     def _require(self, *names: str) -> None:
         for name in names:
             if getattr(self, name) is None:
-                raise WrongField((), Message("lacks %(name)s; add it", name=name))
+                raise WrongField((), "lacks %(name)s; add it", name=name)
 
     def _is_mapped(self, *names: str) -> bool:
         """Return whether any of these fields, which take the place of a profile, is given."""
         given = [name for name in names if getattr(self, name) is not None]
         if given and self.profile is not None:
-            raise WrongField(
-                given[0], Message("does not go with a profile; remove one of them"), other=("profile",)
-            )
+            raise WrongField(given[0], "does not go with a profile; remove one of them", other=("profile",))
         if self.entities and self.profile is None:
-            raise WrongField("entities", Message("needs a profile; add `profile`"))
+            raise WrongField("entities", "needs a profile; add `profile`")
         return bool(given)
 
 
@@ -145,20 +143,16 @@ class BatteryEntities(DeviceEntities, frozen=True, kw_only=True):
             return
         self._require("level", *mapping)
         if self.normal in (self.charge, self.discharge):
-            raise WrongField(
-                "normal", Message("is a forced mode too; name the option in which nobody steers")
-            )
+            raise WrongField("normal", "is a forced mode too; name the option in which nobody steers")
         if self.charge == self.discharge and self.set_point_positive is None:
             raise WrongField(
                 "discharge",
-                Message(
-                    "is the same option as charge, so the set point has a sign; add set_point_positive = "
-                    '"charging" or "discharging"'
-                ),
+                "is the same option as charge, so the set point has a sign; add set_point_positive = "
+                '"charging" or "discharging"',
             )
         if self.charge != self.discharge and self.set_point_positive is not None:
             raise WrongField(
-                "set_point_positive", Message("applies only if charge and discharge are equal; remove it")
+                "set_point_positive", "applies only if charge and discharge are equal; remove it"
             )
 
 
@@ -223,11 +217,9 @@ class HeatPumpEntities(DeviceEntities, frozen=True, kw_only=True):
         if self._is_mapped("thermostat", "normal"):
             self._require("thermostat", "normal")
         elif self.profile is None and self.power is None:
-            raise WrongField(
-                (), Message("lacks thermostat; add it, or a profile, or `power` to read it only")
-            )
+            raise WrongField((), "lacks thermostat; add it, or a profile, or `power` to read it only")
         elif self.profile is None and self.normal_cooling is not None:
-            raise WrongField("normal_cooling", Message("needs a thermostat; add one, or remove this"))
+            raise WrongField("normal_cooling", "needs a thermostat; add one, or remove this")
 
 
 class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
@@ -272,9 +264,7 @@ class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         powers = [each.power for each in (self.battery, *self.other_batteries) if each is not None]
         if len(set(powers)) < len(powers):
-            raise WrongField(
-                "other_batteries", Message("names a battery twice; give each its own power sensor")
-            )
+            raise WrongField("other_batteries", "names a battery twice; give each its own power sensor")
         if mistake := url_mistake(self.url):
             raise WrongField("url", mistake)
 
@@ -305,7 +295,7 @@ class BrokerSettings(_Table, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.ca and self.security == "none":
-            raise WrongField("ca", Message('has no effect with security = "none"; remove one of them'))
+            raise WrongField("ca", 'has no effect with security = "none"; remove one of them')
 
 
 class EvccSettings(_Table, frozen=True, kw_only=True):
@@ -346,11 +336,11 @@ class DevicesSettings(_Table, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.link == HOME_ASSISTANT and self.home_assistant is None:
-            raise WrongField("link", Message("needs the table [devices.home_assistant]; add it"))
+            raise WrongField("link", "needs the table [devices.home_assistant]; add it")
         if self.link == EVCC and self.evcc is None:
-            raise WrongField("link", Message("needs the table [devices.evcc]; add it"))
+            raise WrongField("link", "needs the table [devices.evcc]; add it")
         if self.link == MQTT and self.mqtt is None:
-            raise WrongField("link", Message("needs the table [devices.mqtt]; add it"))
+            raise WrongField("link", "needs the table [devices.mqtt]; add it")
 
 
 def url_mistake(url: str, example: str = "https://home.example.org:8123") -> Message | None:

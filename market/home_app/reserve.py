@@ -5,7 +5,6 @@ from typing import Final
 from market.households.household import HomeBattery
 from market.typed_numbers import parse_quantity
 from wattloom.form import WrongField
-from wattloom.messages import Message
 
 RESERVE: Final = "battery.reserve_percent"
 
@@ -25,7 +24,5 @@ def reserve_share(typed: str) -> float:
     percent = parse_quantity(typed, {"%": 1})
     # 0.2 is most likely meant as 20 per cent.
     if percent is None or not (percent == 0 or 1 <= percent <= MAX_PERCENT):
-        raise WrongField(
-            RESERVE, Message("write 0, or a percentage from 1 to %(most)s, such as 20", most=MAX_PERCENT)
-        )
+        raise WrongField(RESERVE, "write 0, or a percentage from 1 to %(most)s, such as 20", most=MAX_PERCENT)
     return float(percent) / 100

@@ -88,18 +88,15 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
     def __post_init__(self) -> None:
         if self.is_alone and self.tariff is None:
-            raise WrongField(
-                "portal", Message("is missing; name your utility's portal, or add the table [tariff]")
-            )
+            raise WrongField("portal", "is missing; name your utility's portal, or add the table [tariff]")
         if not self.is_alone and (problem := portal_problem(self.portal)):
             raise WrongField("portal", problem)
         for gateway in self.gateways:
             if not is_address(gateway):
                 raise WrongField(
                     "gateways",
-                    Message(
-                        "%(gateway)s is no host:port, such as node.example.org:7460", gateway=repr(gateway)
-                    ),
+                    "%(gateway)s is no host:port, such as node.example.org:7460",
+                    gateway=repr(gateway),
                 )
         if self.heat_pump is not None and self.heat_pump.high_c <= self.heat_pump.low_c:
             raise WrongField(
@@ -119,31 +116,24 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
         ):
             raise WrongField(
                 ("heat_pump", "cooling"),
-                Message(
-                    "needs the thermostat's usual target; add normal_cooling to "
-                    "[devices.home_assistant.heat_pump]"
-                ),
+                "needs the thermostat's usual target; add normal_cooling to "
+                "[devices.home_assistant.heat_pump]",
             )
         if self.devices is not None and 2 * self.tick_s > self.devices.timeout_s:
             raise WrongField(
                 "tick_s",
-                Message(
-                    "lets set points expire between two looks; write %(seconds)s or less, or raise "
-                    "devices.timeout_s",
-                    seconds=self.devices.timeout_s // 2,
-                ),
+                "lets set points expire between two looks; write %(seconds)s or less, or raise "
+                "devices.timeout_s",
+                seconds=self.devices.timeout_s // 2,
             )
         if self.devices is not None and self.devices.link == EVCC and self.battery is not None:
             if not self.battery.has_modes_only:
-                raise WrongField(
-                    "battery", Message("evcc sets a battery's mode, but no power; add modes_only = true")
-                )
+                raise WrongField("battery", "evcc sets a battery's mode, but no power; add modes_only = true")
             if self.tick_s > EVCC_TICK_S:
                 raise WrongField(
                     "tick_s",
-                    Message(
-                        "lets evcc drop the battery's mode; write %(seconds)s or less", seconds=EVCC_TICK_S
-                    ),
+                    "lets evcc drop the battery's mode; write %(seconds)s or less",
+                    seconds=EVCC_TICK_S,
                 )
 
     @property

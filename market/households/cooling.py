@@ -46,7 +46,7 @@ class Cooling(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     def __post_init__(self) -> None:
         if not self.low_c < self.high_c:
             raise WrongField(
-                "high_c", Message("must be above low_c; write more than %(low_c)s", low_c=f"{self.low_c:g}")
+                "high_c", "must be above low_c; write more than %(low_c)s", low_c=f"{self.low_c:g}"
             )
         if not self.low_c <= self.preferred_c <= self.high_c:
             problem = Message(

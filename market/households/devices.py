@@ -20,7 +20,6 @@ from market.local_time import Ints, local_time
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
 from wattloom.form import WrongField
-from wattloom.messages import Message
 
 SATURDAY: Final = 5
 
@@ -113,8 +112,7 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     def __post_init__(self) -> None:
         if self.min_power_kw is not UNSET and self.min_power_kw > self.power_kw:
             raise WrongField(
-                "min_power_kw",
-                Message("is above power_kw; write %(power_kw)s or less", power_kw=f"{self.power_kw:g}"),
+                "min_power_kw", "is above power_kw; write %(power_kw)s or less", power_kw=f"{self.power_kw:g}"
             )
 
     @property
@@ -246,7 +244,7 @@ class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     def __post_init__(self) -> None:
         if self.preferred_c is UNSET and self.comfort not in (UNSET, Comfort.SAVING):
-            raise WrongField("preferred_c", Message("is missing; write the thermostat's usual target in °C"))
+            raise WrongField("preferred_c", "is missing; write the thermostat's usual target in °C")
 
     @property
     def choice(self) -> Comfort:

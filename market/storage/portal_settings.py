@@ -8,7 +8,6 @@ import msgspec
 from msgspec import Meta
 
 from wattloom.form import WrongField
-from wattloom.messages import Message
 
 WebAddress = Annotated[
     str,
@@ -70,11 +69,9 @@ class SignOnSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_f
     def __post_init__(self) -> None:
         parts = urlsplit(self.issuer)
         if parts.scheme != "https" and parts.hostname not in {"localhost", "127.0.0.1"}:
-            raise WrongField(
-                "issuer", Message("http is only for a provider on this machine; write its https URL")
-            )
+            raise WrongField("issuer", "http is only for a provider on this machine; write its https URL")
         if "openid" not in self.scopes.split():
-            raise WrongField("scopes", Message('must include openid, as in "openid profile email"'))
+            raise WrongField("scopes", 'must include openid, as in "openid profile email"')
 
 
 class LegalSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

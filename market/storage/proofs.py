@@ -3,7 +3,6 @@
 import asyncio
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import closing
 from datetime import date
 from typing import Final
 
@@ -103,7 +102,7 @@ def prove_bills(
                 patience_s=patience_s,
                 clock=endpoint.clock,
             )
-            with client, closing(town.records()) as records:
+            with client, town.records() as records:
                 proof = make_proof(client, statements, tariff_of, known=read_lineage(town), copies=records)
         except ClientError as error:
             failures.append(error)
@@ -152,7 +151,7 @@ def prove_split(town: Town, endpoint: Endpoint, home: str, month: date) -> Split
     client = Client(
         endpoint.addresses, ca_certificate=endpoint.ca_certificate, identity=auditor, clock=endpoint.clock
     )
-    with client, closing(town.records()) as records:
+    with client, town.records() as records:
         if start_s not in records.stated_months(home):
             return None
         for _ in range(ATTEMPTS):

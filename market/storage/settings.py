@@ -101,9 +101,7 @@ class DatabaseSettings(_Section, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         named = list(filter(None, (self.records, self.views, self.accounts)))
         if len(set(named)) < len(named):
-            raise WrongField(
-                (), Message("records, views and accounts each need a database of their own; name three")
-            )
+            raise WrongField((), "records, views and accounts each need a database of their own; name three")
 
 
 class DaySettings(_Section, frozen=True, kw_only=True):
@@ -227,9 +225,7 @@ class MailSettings(_Section, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.security == "none" and self.host not in {"localhost", "127.0.0.1", "::1"}:
-            raise WrongField(
-                "security", Message('"none" is for a server on this machine; write "starttls" or "tls"')
-            )
+            raise WrongField("security", '"none" is for a server on this machine; write "starttls" or "tls"')
 
 
 Port = Annotated[int, Meta(ge=1, le=65_535)]
@@ -349,7 +345,7 @@ class SolarForecastSettings(_Section, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.api_key_file and self.url.startswith("http:") and not is_loopback(self.url):
-            raise WrongField("url", Message("would send the API key unencrypted; write https://"))
+            raise WrongField("url", "would send the API key unencrypted; write https://")
 
 
 class ReadingsSettings(_Section, frozen=True, kw_only=True):
@@ -450,11 +446,9 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
         if wrong := _unknown_zone(("time_zone",), self.time_zone):
             raise wrong
         if self.is_official and self.slot_minutes != 15:
-            raise WrongField("slot_minutes", Message("the official split comes in quarter hours; write 15"))
+            raise WrongField("slot_minutes", "the official split comes in quarter hours; write 15")
         if self.is_official and self.day.on_demand:
-            raise WrongField(
-                ("day", "on_demand"), Message("the official split is always billed on demand; remove it")
-            )
+            raise WrongField(("day", "on_demand"), "the official split is always billed on demand; remove it")
         is_peer_to_peer = self.trading.kind == "peer-to-peer"
         if (is_peer_to_peer or self.trading.private_trades) and not self.has_agenda:
             what = Message("a market that bills on demand or by the official split cannot trade; remove it")

@@ -76,9 +76,7 @@ class Rate(TimeWindow, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if self.grid_percent is not UNSET:
             require_percent("grid_percent", self.grid_percent)
             if self.spot_factor is not None:
-                raise WrongField(
-                    "grid_percent", Message("cannot be combined with spot_factor; remove one of them")
-                )
+                raise WrongField("grid_percent", "cannot be combined with spot_factor; remove one of them")
 
     @property
     def nano_per_wh(self) -> int:
@@ -143,7 +141,7 @@ class Peak(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
         whole_units("per_kw_month", self.per_kw_month, per_unit=10**6, highest=1_000)
         whole_units("least_kw", self.least_kw, per_unit=1_000, highest=100)
         if self.energy_from is EnergyFrom.NEIGHBOURS:
-            raise WrongField("energy_from", Message("is neighbours; write any, or utility"))
+            raise WrongField("energy_from", "is neighbours; write any, or utility")
 
     def interval_s(self, measured_s: int) -> int:
         """Return the interval by which energy in steps of `measured_s` is billed: the longer of the two."""
@@ -275,25 +273,20 @@ def whole_units(field: str, value: Decimal, *, per_unit: int, highest: int) -> N
     if not value.is_finite() or abs(value) > highest:
         raise WrongField(
             field,
-            Message(
-                "is %(value)s; write a number up to %(highest)s, in the unit that the name says",
-                value=value,
-                highest=highest,
-            ),
+            "is %(value)s; write a number up to %(highest)s, in the unit that the name says",
+            value=value,
+            highest=highest,
         )
     if value * per_unit % 1:
         raise WrongField(
-            field,
-            Message(
-                "is %(value)s; write at most %(count)s decimals", value=value, count=len(str(per_unit)) - 1
-            ),
+            field, "is %(value)s; write at most %(count)s decimals", value=value, count=len(str(per_unit)) - 1
         )
 
 
 def require_percent(field: str, percent: Decimal) -> None:
     """Raise `WrongField` unless a percentage is from 0 to 100, and has at most two decimals."""
     if not percent.is_finite() or not 0 <= percent <= 100:
-        raise WrongField(field, Message("is %(percent)s; write a percentage from 0 to 100", percent=percent))
+        raise WrongField(field, "is %(percent)s; write a percentage from 0 to 100", percent=percent)
     whole_units(field, percent, per_unit=100, highest=100)
 
 

@@ -8,7 +8,6 @@ from msgspec import Meta, UnsetType
 
 from chaincode.api import Record
 from wattloom.form import WrongField
-from wattloom.messages import Message
 
 
 class Choice(Record, frozen=True, kw_only=True):
@@ -19,9 +18,7 @@ class Choice(Record, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if self.since and self.since.day != 1:
-            raise WrongField(
-                "since", Message("is %(since)s; write the first day of a month", since=self.since)
-            )
+            raise WrongField("since", "is %(since)s; write the first day of a month", since=self.since)
 
 
 Choices = Annotated[tuple[Choice, ...], Meta(max_length=100)]
@@ -43,6 +40,4 @@ def require_order(field: str, choices: Sequence[Choice] | UnsetType) -> None:
     """Raise `WrongField` unless each choice begins after the one before."""
     days = [each.since or date.min for each in choices or ()]
     if days != sorted(set(days)):
-        raise WrongField(
-            field, Message("are out of order; give each entry a later since than the one before")
-        )
+        raise WrongField(field, "are out of order; give each entry a later since than the one before")

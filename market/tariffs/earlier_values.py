@@ -7,7 +7,6 @@ from typing import TypeVar
 
 from market.tariffs.times import Validity
 from wattloom.form import WrongField
-from wattloom.messages import Message
 
 Value = TypeVar("Value")
 
@@ -32,6 +31,5 @@ def require_rising(field: str, last_days: Sequence[date]) -> None:
     for at, (earlier, later) in enumerate(pairwise(last_days), 1):
         if later <= earlier:
             raise WrongField(
-                (field, at, "until"),
-                Message("is not after %(day)s; write the oldest entry first", day=earlier),
+                (field, at, "until"), "is not after %(day)s; write the oldest entry first", day=earlier
             )

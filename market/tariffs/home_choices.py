@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from market.tariffs.charges import CENT_PER_KWH, whole_units
 from market.tariffs.choices import Choice
 from wattloom.form import WrongField
-from wattloom.messages import Message
 
 HIGHEST_FEED_IN_CENTS: Final = 1_000
 
@@ -38,9 +37,7 @@ class TariffChoice(Choice, frozen=True, kw_only=True):
         if (cents := self.feed_in_cents_per_kwh) is not UNSET:
             whole_units("feed_in_cents_per_kwh", cents, per_unit=CENT_PER_KWH, highest=HIGHEST_FEED_IN_CENTS)
             if cents < 0:
-                raise WrongField(
-                    "feed_in_cents_per_kwh", Message("is %(cents)s; write 0 or more", cents=cents)
-                )
+                raise WrongField("feed_in_cents_per_kwh", "is %(cents)s; write 0 or more", cents=cents)
 
     @property
     def feed_in_nano_per_wh(self) -> int | None:

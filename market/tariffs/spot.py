@@ -70,8 +70,7 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         whole_units("fallback_cents_per_kwh", fallback, per_unit=CENT_PER_KWH, highest=HIGHEST_CENTS)
         if self.wait_until > LATEST_WAIT:
             raise WrongField(
-                "wait_until",
-                Message("leaves no time for the session; write %(time)s or earlier", time=LATEST_WAIT),
+                "wait_until", "leaves no time for the session; write %(time)s or earlier", time=LATEST_WAIT
             )
         places = {"prices": self.prices, "second_prices": self.second_prices or ""}
         for field, place in places.items():
@@ -86,9 +85,7 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
             )
             raise WrongField("second_prices", problem)
         if any("{token}" in place for place in places.values()) != bool(self.token_file):
-            raise WrongField(
-                "token_file", Message("belongs to {token} in the URL of prices; give both or neither")
-            )
+            raise WrongField("token_file", "belongs to {token} in the URL of prices; give both or neither")
 
     def sources(self) -> list["Spot"]:
         """Return one copy of this section per price source, in the order in which they are tried."""
@@ -161,10 +158,7 @@ def _check_url(field: str, url: str) -> None:
         plain = plain.replace(name, "0")
     if "{" in plain or "}" in plain:
         raise WrongField(
-            field,
-            Message(
-                "has an unknown placeholder; write %(placeholders)s", placeholders=", ".join(PLACEHOLDERS)
-            ),
+            field, "has an unknown placeholder; write %(placeholders)s", placeholders=", ".join(PLACEHOLDERS)
         )
     try:
         parts = urlsplit(plain)
@@ -172,9 +166,7 @@ def _check_url(field: str, url: str) -> None:
     except ValueError:
         is_whole = False
     if not is_whole or not all("!" <= letter <= "~" for letter in plain):
-        raise WrongField(
-            field, Message("is no URL; write such as https://example.org/prices, without spaces")
-        )
+        raise WrongField(field, "is no URL; write such as https://example.org/prices, without spaces")
     if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(plain)):
         problem = Message(
             "is not encrypted, so prices could be altered in transit; "

@@ -137,7 +137,7 @@ def read_key(file: Path) -> SharingKey:
 def _refuse_slips(key: SharingKey) -> None:
     if (Rule.FIXED in key.rounds) != bool(key.parts):
         raise WrongField(
-            "parts", Message("belong to rounds by `fixed` parts; give both or neither"), other=("rounds",)
+            "parts", "belong to rounds by `fixed` parts; give both or neither", other=("rounds",)
         )
     if len(key.parts) > MAX_HOMES:
         what = Message(
@@ -167,7 +167,7 @@ def _refuse_wrong_price(key: SharingKey | EarlierPrice) -> None:
         require_percent("inside_percent", key.inside_percent)
         if key.inside_cents_per_kwh is not None:
             raise WrongField(
-                "inside_percent", Message("cannot be combined with inside_cents_per_kwh; remove one of them")
+                "inside_percent", "cannot be combined with inside_cents_per_kwh; remove one of them"
             )
 
 

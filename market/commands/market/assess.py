@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 import typer
 
-from market.commands import meter_file_options as formats
 from market.commands.market.replay import require_battery_size, spare_collector
-from market.meter_files.curves.plausibility import parse_connections
+from market.commands.meter_file_options import FormatOptions, with_formats
 from market.meter_files.tables.large_tables import INSTALL_PYARROW, has_pyarrow
 from wattloom.terminal import (
     AsJson,
@@ -33,6 +32,7 @@ SHOWN_FILE_WARNINGS = 5
 SHOWN_AREAS = 10
 
 
+@with_formats
 def assess(
     file: Annotated[
         list[Path] | None,
@@ -62,17 +62,6 @@ def assess(
         typer.Option(min=1, help="Number of worker processes, such as 2. Default: one for each core."),
     ] = None,
     as_json: AsJson = False,
-    time_zone: formats.TimeZone = None,
-    label: formats.LabelOption = None,
-    unit: formats.UnitOption = None,
-    dates: formats.Dates = None,
-    counter: formats.Counter = None,
-    direction: formats.Direction = None,
-    meanings: formats.Meanings = None,
-    home_columns: formats.HomeColumns = False,
-    part: formats.Part = None,
-    layouts: formats.Layouts = None,
-    connections: formats.Connections = None,
     customers: Annotated[
         Path | None,
         typer.Option(
@@ -97,7 +86,8 @@ def assess(
             help="Area to assess, such as Hill. Repeat it for several. Default: all areas.",
         ),
     ] = None,
-    clock: formats.ClockOption = None,
+    *,
+    formats: FormatOptions,
 ) -> None:
     """Report what a market would bring to the homes of a meter file.
 
@@ -120,20 +110,8 @@ def assess(
         if path.resolve() in map(Path.resolve, own_files):
             fail(f"{path}: has the name of the report's own files; name another folder with --to")
     require_report("--to", *own_files)
-    answers = formats.answers_of(
-        time_zone,
-        label,
-        unit,
-        dates,
-        counter,
-        direction=direction,
-        meanings=meanings,
-        home_columns=home_columns,
-        part=part,
-        layouts=layouts,
-        clock=clock,
-    )
-    connections_kw = parse_connections(connections or ())
+    answers = formats.answers()
+    connections_kw = formats.connections_kw()
     spare_collector()
     with show_progress() as shown, shown.repeating(PROGRESS_EVERY_S), ExitStack() as stack:
         shown.begin(f"reading {_in_words(file)}")

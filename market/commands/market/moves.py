@@ -1,12 +1,11 @@
 """`wattloom market move` and `change-meter`: tenants and meters change, and are often reported late."""
 
-from contextlib import closing
 from datetime import date, datetime
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from market.commands.options import Folder, HomeName, day_option
 from market.local_time import local_time
 from market.office.customers.tariff_cells import CHOICE_FIELDS
 from market.office.homes import moves
@@ -15,25 +14,18 @@ from market.office.today import market_today
 from market.storage.folder import Town
 from wattloom.terminal import AsJson, fail, harmless, show_json, warn
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
-Name = Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")]
 Preview = Annotated[bool, typer.Option("--preview", help="Show what would change, and change nothing.")]
 
-DAY = ["%Y-%m-%d"]
 
 BY_IMPORT = "import the metering points with their first and last days: wattloom market import-homes"
 
 
 def move(
     folder: Folder,
-    name: Name,
+    name: HomeName,
     out: Annotated[
         datetime | None,
-        typer.Option(
-            formats=DAY,
-            metavar="YYYY-MM-DD",
-            help="Last day of the home's tenant, such as 2026-06-10. Default: unchanged.",
-        ),
+        day_option("Last day of the home's tenant, such as 2026-06-10. Default: unchanged."),
     ] = None,
     next_home: Annotated[
         str,
@@ -45,12 +37,10 @@ def move(
     ] = "",
     moves_in: Annotated[
         datetime | None,
-        typer.Option(
-            "--in",
-            formats=DAY,
-            metavar="YYYY-MM-DD",
-            help="First day of the next tenant, such as 2026-06-15; without --next, that of the home itself. "
+        day_option(
+            "First day of the next tenant, such as 2026-06-15; without --next, that of the home itself. "
             "Default: the day after the move-out.",
+            "--in",
         ),
     ] = None,
     stays: Annotated[
@@ -91,14 +81,14 @@ def move(
     )
     town = Town(folder)
     town.require_full_supply(BY_IMPORT)
-    with closing(town.records()) as records:
+    with town.records() as records:
         outcome = moves.move(town, records, request, today=market_today(town, records), save=not preview)
     _show(town, outcome, as_json=as_json)
 
 
 def change_meter(
     folder: Folder,
-    name: Name,
+    name: HomeName,
     meter: Annotated[str, typer.Argument(help="ID of the new meter in the meter files, such as AT0020001.")],
     at: Annotated[
         datetime,
@@ -123,7 +113,7 @@ def change_meter(
     town = Town(folder)
     request = MeterChange(home=name, meter=meter, at=at, feed_in=feed_in)
     town.require_full_supply(BY_IMPORT)
-    with closing(town.records()) as records:
+    with town.records() as records:
         outcome = moves.change_meter(
             town, records, request, today=market_today(town, records), save=not preview
         )

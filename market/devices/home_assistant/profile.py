@@ -63,7 +63,7 @@ class ProfileStep(_Part, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if (self.set is None) == (self.action is None):
-            raise WrongField((), Message("write either `set` with `to`, or `action`"))
+            raise WrongField((), "write either `set` with `to`, or `action`")
 
     @property
     def variables(self) -> list[str]:
@@ -107,11 +107,10 @@ class ProfileEntity(_Part, frozen=True, kw_only=True):
             re.compile(self.unique_id)
         except re.error as error:
             raise WrongField(
-                "unique_id",
-                Message("is no regular expression (see position %(position)s)", position=error.pos),
+                "unique_id", "is no regular expression (see position %(position)s)", position=error.pos
             ) from None
         if self.written_by is not None and "$value" not in self.written_by.variables:
-            raise WrongField("written_by", Message("needs an `action` with $value in its `data`"))
+            raise WrongField("written_by", "needs an `action` with $value in its `data`")
 
 
 class DeviceProfile(_Part, frozen=True, kw_only=True):
@@ -219,14 +218,13 @@ def _check(profile: DeviceProfile) -> None:
     """Refuse a profile that could not be carried out, or not be undone."""
     required, optional = MODES[profile.device]
     if missing := [mode for mode in required if mode not in profile.modes]:
-        raise WrongField("modes", Message("lacks %(name)s; add it", name=missing[0]))
+        raise WrongField("modes", "lacks %(name)s; add it", name=missing[0])
     if profile.device == HEAT_PUMP and ("heat" in profile.modes) == ("boost" in profile.modes):
-        raise WrongField("modes", Message("write either heat or boost"))
+        raise WrongField("modes", "write either heat or boost")
     for mode, steps in profile.modes.items():
         if mode not in (*required, *optional):
             raise WrongField(
-                ("modes", mode),
-                Message("is unknown; write one of %(known)s", known=", ".join(required + optional)),
+                ("modes", mode), "is unknown; write one of %(known)s", known=", ".join(required + optional)
             )
         for at, step in enumerate(steps):
             _check_step(profile, mode, step, ("modes", mode, at))
@@ -239,14 +237,12 @@ def _check(profile: DeviceProfile) -> None:
                 else Message("has no set point; use $power, or for a battery add modes_only: true"),
             )
     if profile.modes_only and (profile.device != BATTERY or "discharge" in profile.modes):
-        raise WrongField("modes_only", Message("is for a battery without the mode discharge"))
+        raise WrongField("modes_only", "is for a battery without the mode discharge")
     is_blind = any(step.action or step.set not in profile.restored for _, step in profile.steps())
     if is_blind and "normal" not in profile.modes:
-        raise WrongField(
-            "modes", Message("lacks normal, which must undo the actions of the other modes; add it")
-        )
+        raise WrongField("modes", "lacks normal, which must undo the actions of the other modes; add it")
     if profile.variables & {"$minutes", "$seconds"} and profile.lasts_s is None:
-        raise WrongField((), Message("lacks lasts_s, which $minutes and $seconds stand for; add it"))
+        raise WrongField((), "lacks lasts_s, which $minutes and $seconds stand for; add it")
 
 
 def _check_step(profile: DeviceProfile, mode: str, step: ProfileStep, place: Place) -> None:
@@ -255,13 +251,10 @@ def _check_step(profile: DeviceProfile, mode: str, step: ProfileStep, place: Pla
     if name and entity is None:
         known = ", ".join(each for each in profile.entities if each not in SENSORS)
         raise WrongField(
-            place,
-            Message(
-                "%(name)s is none of the entities that can be written: %(known)s", name=name, known=known
-            ),
+            place, "%(name)s is none of the entities that can be written: %(known)s", name=name, known=known
         )
     if step.set and entity and entity.domain not in _WRITABLE and entity.written_by is None:
-        raise WrongField(place, Message("a %(domain)s cannot be set; use an `action`", domain=entity.domain))
+        raise WrongField(place, "a %(domain)s cannot be set; use an `action`", domain=entity.domain)
     allowed = [
         each
         for each in (_FOR_ENTITIES if step.set else _FOR_ACTIONS)
@@ -271,11 +264,11 @@ def _check_step(profile: DeviceProfile, mode: str, step: ProfileStep, place: Pla
     if wrong := [each for each in step.variables if each not in allowed]:
         raise WrongField(
             place,
-            Message(
-                "%(name)s means nothing here; write one of %(known)s", name=wrong[0], known=", ".join(allowed)
-            ),
+            "%(name)s means nothing here; write one of %(known)s",
+            name=wrong[0],
+            known=", ".join(allowed),
         )
     if step.set and entity and entity.is_write_only and step.to == "$first":
-        raise WrongField(place, Message("%(name)s shows no first value; add `to`", name=name))
+        raise WrongField(place, "%(name)s shows no first value; add `to`", name=name)
     if step.set and entity and not entity.is_write_only and mode == "normal" and step.to != "$first":
-        raise WrongField(place, Message("a release restores the first value; remove `to`"))
+        raise WrongField(place, "a release restores the first value; remove `to`")

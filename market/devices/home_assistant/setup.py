@@ -735,8 +735,7 @@ def _tables(answers: Mapping[str, str]) -> dict[str, Any]:
         for table_name in outer:
             if not isinstance(table := table.setdefault(table_name, {}), dict):
                 raise WrongField(
-                    name,
-                    Message("does not go with an answer for %(name)s; remove one of them", name=table_name),
+                    name, "does not go with an answer for %(name)s; remove one of them", name=table_name
                 )
         table[field] = value.split(",") if name == "sun_forecast" else value
     return tables

@@ -142,7 +142,7 @@ def keep_token(folder: Path, token: str) -> None:
     """Store the price source's token in a home's folder; raise `WrongField` if its format is invalid."""
     if not re.fullmatch(r"[A-Za-z0-9._~-]{1,500}", token):
         raise WrongField(
-            "token", Message("is missing or has other characters than a token; copy it from your account")
+            "token", "is missing or has other characters than a token; copy it from your account"
         )
     files.replace(folder / TOKEN_FILE, token.encode(), mode=files.PRIVATE)
 

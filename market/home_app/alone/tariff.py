@@ -176,10 +176,8 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             if (getattr(self, name) or 0) > self.connection_kw:
                 raise WrongField(
                     name,
-                    Message(
-                        "is more than the grid connection carries; write %(most)s or less, in kW",
-                        most=figure(self.connection_kw, "g"),
-                    ),
+                    "is more than the grid connection carries; write %(most)s or less, in kW",
+                    most=figure(self.connection_kw, "g"),
                 )
         if self.peak_least_kw and self.peak_per_kw_month is UNSET:
             raise WrongField(
@@ -193,11 +191,9 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             self._require_spot_fields()
         elif self.feed_in_follows_spot or self.hourly:
             field = "feed_in_follows_spot" if self.feed_in_follows_spot else "hourly"
-            raise WrongField(field, Message("needs spot prices; add spot_source"))
+            raise WrongField(field, "needs spot prices; add spot_source")
         elif self.cents_per_kwh <= 0:
-            raise WrongField(
-                "cents_per_kwh", Message("must be above 0; write what a kWh from the grid costs you")
-            )
+            raise WrongField("cents_per_kwh", "must be above 0; write what a kWh from the grid costs you")
         try:
             self.as_tariff()
         except WrongField as wrong:
@@ -273,31 +269,26 @@ class OwnTariff(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     def _require_spot_fields(self) -> None:
         if self.spot_vat_percent is UNSET or 0 < self.spot_vat_percent < 1:
-            raise WrongField(
-                "spot_vat_percent", Message("is needed in per cent; write such as 19, or 0 for none")
-            )
+            raise WrongField("spot_vat_percent", "is needed in per cent; write such as 19, or 0 for none")
         if (zones := SOURCES.get(self.spot_source)) is None:
             if not {"/", "."} & set(self.spot_source):
                 raise WrongField(
                     "spot_source",
-                    Message(
-                        "is unknown; write one of %(sources)s, a URL, or a path such as ./prices",
-                        sources=", ".join(SOURCES),
-                    ),
+                    "is unknown; write one of %(sources)s, a URL, or a path such as ./prices",
+                    sources=", ".join(SOURCES),
                 )
         elif self.bidding_zone not in zones:
             raise WrongField(
                 "bidding_zone",
-                Message(
-                    "for %(source)s, write one of %(zones)s",
-                    source=self.spot_source,
-                    zones=", ".join(sorted(zones)),
-                ),
+                "for %(source)s, write one of %(zones)s",
+                source=self.spot_source,
+                zones=", ".join(sorted(zones)),
             )
         elif self.currency != "EUR":
             raise WrongField(
                 "currency",
-                Message("%(source)s quotes euros; write EUR, and all prices in it", source=self.spot_source),
+                "%(source)s quotes euros; write EUR, and all prices in it",
+                source=self.spot_source,
             )
 
 
@@ -355,16 +346,13 @@ def _public_holidays(code: str) -> Container[date]:
         regions = holidays.country_holidays(country).subdivisions
     except (NotImplementedError, TypeError):
         raise WrongField(
-            "holidays",
-            Message("is %(value)s; write a country or region such as AT or DE-BY", value=repr(code)),
+            "holidays", "is %(value)s; write a country or region such as AT or DE-BY", value=repr(code)
         ) from None
     if region and region not in regions:
         known = ", ".join(
             [country, *(f"{country}-{each}" for each in regions if each.isupper() or each.isdigit())]
         )
-        raise WrongField(
-            "holidays", Message("is %(value)s; write one of %(known)s", value=repr(code), known=known)
-        )
+        raise WrongField("holidays", "is %(value)s; write one of %(known)s", value=repr(code), known=known)
     return holidays.country_holidays(country, subdiv=region or None)
 
 
@@ -376,8 +364,7 @@ def _require_day(holiday: str) -> None:
             date.fromisoformat(leap_year + holiday)
     except ValueError:
         raise WrongField(
-            "extra_holidays",
-            Message("%(value)s is no day; write the month first, as in 08-15", value=holiday),
+            "extra_holidays", "%(value)s is no day; write the month first, as in 08-15", value=holiday
         ) from None
 
 
@@ -388,11 +375,9 @@ def _require_cents(field: str, usual_cents: float, list_field: str, periods: Seq
         if 0 < cents < 1:
             raise WrongField(
                 place,
-                Message(
-                    "is %(value)s, less than one cent; for %(value)s a kWh, write %(cents)s",
-                    value=figure(cents, "g"),
-                    cents=figure(100 * cents, "g"),
-                ),
+                "is %(value)s, less than one cent; for %(value)s a kWh, write %(cents)s",
+                value=figure(cents, "g"),
+                cents=figure(100 * cents, "g"),
             )
 
 

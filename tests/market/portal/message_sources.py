@@ -30,7 +30,7 @@ def parsed(file):
 
 @cache
 def errors_with_sentences():
-    """Return the names of `TranslatedError` and of the subclasses that have no constructor of their own."""
+    """Return the names of the errors that take a sentence, and of their subclasses without a constructor."""
     error_class = re.compile(r"^class (\w+)\(([\w, ]+)\):\n((?:(?: .*)?\n)*)", re.MULTILINE)
     bases = [
         (name, set(parents.split(", ")))
@@ -38,7 +38,7 @@ def errors_with_sentences():
         for name, parents, body in error_class.findall(text)
         if "def __init__" not in body
     ]
-    names = {"TranslatedError"}
+    names = {"TranslatedError", "WrongField"}
     while subclasses := {name for name, parents in bases if parents & names} - names:
         names |= subclasses
     return names
@@ -54,14 +54,26 @@ def called_name(node):
     return getattr(node.func, "id", "") if isinstance(node, ast.Call) else ""
 
 
+def sentence_of(call):
+    """Return the argument that is a call's sentence; that of `WrongField` follows the field's name."""
+    arguments = call.args[1:] if called_name(call) == "WrongField" else call.args
+    return arguments[0] if arguments else None
+
+
+def values_of(call):
+    """Return the keywords that are the values of a call's sentence."""
+    own = {"remedy", "other"} if called_name(call) == "WrongField" else {"remedy"}
+    return [keyword for keyword in call.keywords if keyword.arg not in own]
+
+
 def has_literal_sentence(call):
-    return bool(call.args) and isinstance(call.args[0], ast.Constant)
+    return isinstance(sentence_of(call), ast.Constant)
 
 
 def builds_message(node):
     """Tell whether a node calls `Message`, or gives an error the arguments of a message."""
     if called_name(node) in errors_with_sentences():
-        return has_literal_sentence(node) or bool(node.args and node.keywords)
+        return has_literal_sentence(node) or bool(node.args and values_of(node))
     return called_name(node) == "Message"
 
 
@@ -79,7 +91,9 @@ def message_calls():
 def literal_sentences():
     """Return the sentences of all messages, errors and remedies."""
     calls = (call for _, call in calls_in_modules_with_messages() if has_literal_sentence(call))
-    return {call.args[0].value for call in calls if builds_message(call) or called_name(call) == "Remedy"}
+    return {
+        sentence_of(call).value for call in calls if builds_message(call) or called_name(call) == "Remedy"
+    }
 
 
 @cache

@@ -5,7 +5,15 @@ import re
 
 import pytest
 
-from tests.market.portal.message_sources import ROOT, builds_message, called_name, message_calls, parsed
+from tests.market.portal.message_sources import (
+    ROOT,
+    builds_message,
+    called_name,
+    message_calls,
+    parsed,
+    sentence_of,
+    values_of,
+)
 
 SHOWN_ON_PAGES = (
     "market/billing/bank/*.py",
@@ -51,10 +59,10 @@ def finished_texts(node):
 def test_each_message_gets_exactly_the_values_that_its_sentence_names():
     wrong = []
     for file, call in message_calls():
-        given = {keyword.arg for keyword in call.keywords} - {"remedy"}
-        if not isinstance(call.args[0], ast.Constant) or None in given:
+        given = {keyword.arg for keyword in values_of(call)}
+        if not isinstance(sentence_of(call), ast.Constant) or None in given:
             continue
-        sentence = call.args[0].value
+        sentence = sentence_of(call).value
         named = set(re.findall(r"%\((\w+)\)s", sentence))
         has_stray_percent = "%" in re.sub(r"%\(\w+\)s|%%", "", sentence)
         if named != given or (given and has_stray_percent) or (not given and "%%" in sentence):
@@ -65,7 +73,7 @@ def test_each_message_gets_exactly_the_values_that_its_sentence_names():
 def test_no_message_has_english_in_a_value_or_a_value_in_its_sentence():
     wrong = []
     for file, call in message_calls():
-        if isinstance(call.args[0], ast.JoinedStr | ast.BinOp | ast.IfExp):
+        if isinstance(sentence_of(call), ast.JoinedStr | ast.BinOp | ast.IfExp):
             wrong.append(place_of(file, call))
         for keyword in call.keywords:
             wrong += [place_of(file, text) for text in finished_texts(keyword.value)]

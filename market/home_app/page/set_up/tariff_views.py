@@ -17,7 +17,7 @@ from market.portal.language import gettext
 from market.typed_numbers import as_number
 from wattloom.errors import WattloomError
 from wattloom.form import WrongField
-from wattloom.messages import Message, Text
+from wattloom.messages import Text
 
 FIXED, TIME_OF_DAY, SPOT = "fixed", "time-of-day", "spot"
 
@@ -95,7 +95,7 @@ def _tariff_of(given: Mapping[str, str], stored: OwnTariff | None) -> OwnTariff:
     fields: dict[str, object] = {name: as_number(given.get(name, "")) for name in NUMBERS}
     fields |= {"time_zone": given.get("time_zone", ""), "currency": given.get("currency", "").upper()}
     if missing := next((name for name, value in fields.items() if not value), None):
-        raise WrongField(missing, Message("is empty"))
+        raise WrongField(missing, "is empty")
     fields |= {name: as_number(given.get(name, "")) for name in OPTIONAL_NUMBERS}
     if stored is not None and stored.feed_in_periods:  # the form does not show them
         fields["feed_in_periods"] = msgspec.to_builtins(stored.feed_in_periods)
@@ -103,11 +103,11 @@ def _tariff_of(given: Mapping[str, str], stored: OwnTariff | None) -> OwnTariff:
         fields |= {"periods": _periods_of(given), "holidays": given.get("holidays", "").upper()}
         fields["extra_holidays"] = given.get("extra_holidays", "").lower().replace(",", " ").split() or ""
     if given.get("kind") == TIME_OF_DAY and not fields["periods"]:
-        raise WrongField("periods", Message("are empty; enter at least one, or choose the fixed price"))
+        raise WrongField("periods", "are empty; enter at least one, or choose the fixed price")
     if given.get("kind") == SPOT:
         source = given.get("spot_source", "")
         if source not in SOURCES and "://" not in (source := given.get("spot_url", "")):
-            raise WrongField("spot_source", Message("choose one, or enter a URL that begins with https://"))
+            raise WrongField("spot_source", "choose one, or enter a URL that begins with https://")
         fields |= {
             "spot_source": source,
             "bidding_zone": given.get("bidding_zone", "") if source in SOURCES else "",
