@@ -36,14 +36,17 @@ from identity.existence.receipts import reading_digest
 from market.backup.archive import BackupError, MarketDescription
 from market.backup.lost_admissions import possible_admissions
 from market.backup.lost_invoices import require_at_least
+from market.backup.lost_trades import recover_trades
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.office.homes.moves import Move, move
 from market.service.duties.archive import copy_again
 from market.service.issuing_authority import NewKeys, recertify
-from market.service.renewal import KeyRenewal, RenewalResult, homes_with_keys, officers_of
+from market.service.key_replacement import replace_key
+from market.service.renewal import KeyRenewal, RenewalRefused, RenewalResult, homes_with_keys, officers_of
 from market.storage.folder import Town
+from market.storage.own_servers import hold_node_path
 from market.storage.records import Records
 from market.storage.refusals import ChangeRefused
 from market.tariffs.sealed import as_admitted, digest_of, seal
@@ -66,13 +69,14 @@ class Missed:
     seen_number : the highest invoice number that payments name
     new_homes, left, other_keys : homes that were added, have moved out, or act through an unknown key
     stayed : homes that were billed for energy after the last day that the backup has
-    replaced_officers : officers whose keys may have been replaced after a theft; their old keys work again
+    replaced_officers : officers whose keys may have been replaced after a theft, and who have got new ones
     other_agents : hosted homes whose agent has no mandate, while a key that the backup lacks has one
     ended_agents : homes whose agent at home has a revoked key; the market hosts their agent again
     damaged_keys : homes that could not be compared or renewed, because a key file cannot be read
     has_new_keys, no_mandate : whether all keys are new; the homes whose new agent then has no mandate
     billed_days : days that were billed with readings that the backup lacks
     dropped_days : days that the ledger has dropped, and of which the backup has no copy
+    lacks_trades : whether the gateways have pruned blocks in which private trades may have been paid
     other_tariff : the first day that was opened under a tariff that the backup lacks
     """
 
@@ -90,6 +94,7 @@ class Missed:
     ended_agents: list[str] = field(default_factory=list)
     stayed: list[str] = field(default_factory=list)
     has_new_keys: bool = False
+    lacks_trades: bool = False
     no_mandate: list[str] = field(default_factory=list)
 
 
@@ -147,8 +152,12 @@ async def catch_up(
         await renewal.follow_authority()
         with closing(town.records()) as records:
             officers = officers_of(town, records.households())
-            missed.replaced_officers = [name for name in officers if await _has_new_key(town, renewal, name)]
-            await renewal.renew_members(officers, ())
+            for name in officers:
+                if await _has_new_key(town, renewal, name):
+                    with suppress(RenewalRefused):  # its key is in a hardware token, so nobody has copied it
+                        await replace_key(town, endpoint, name)
+                        missed.replaced_officers.append(name)
+            await renewal.renew_members(set(officers).difference(missed.replaced_officers), ())
             leavers = await _match_homes(town, records, renewal, missed)
             await _add_closed_homes(town, records, renewal, missed, range(facts.height, ledger.height))
             for name in missed.new_homes:
@@ -157,6 +166,9 @@ async def catch_up(
             hosted = [each.home for each in homes_with_keys(town, records) if each.is_hosted]
             missed.other_agents = [name for name in hosted if await _has_other_agent(town, renewal, name)]
             utility = renewal.registrar.acting_as(town.member("utility"))
+            if hold_node_path(town) is not None:
+                heights = range(facts.height, ledger.height)
+                missed.lacks_trades = not await recover_trades(town, utility, hosted, heights)
             asked = PageOfPeriods(organisation=town.settings.organisation, limit=20)
             async for period in list_all_async(utility, "metering:list_periods", asked, whole(Period)):
                 if period.closes_s > missed.now_s:

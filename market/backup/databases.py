@@ -3,6 +3,7 @@
 So a backup needs no `pg_dump` of the server's version, is verified without a server, and fits both kinds.
 """
 
+import secrets
 import sqlite3
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -14,7 +15,9 @@ from alembic import command
 from alembic.runtime.migration import MigrationContext
 from sqlalchemy import Connection, MetaData, Table, delete, func, insert, inspect, make_url, select, text
 from sqlalchemy.exc import SQLAlchemyError
+from sqlalchemy.schema import SetTableComment
 
+from identity import files
 from market.portal import database as accounts
 from market.read_model import database as views
 from market.storage import records
@@ -28,6 +31,7 @@ MIGRATIONS: Final = {
 }
 """Each database's migrations, in snapshot order: accounts name homes, so records must not be older."""
 
+_VERSIONS: Final = "alembic_version"
 _ALONE: Final = text("SELECT pg_try_advisory_xact_lock(7471)")
 
 ROWS: Final = 2_000
@@ -120,35 +124,56 @@ def require_sound(folder: Path) -> None:
                 database.require_known()
 
 
-def require_empty(urls: Mapping[str, str]) -> None:
-    """Raise `DatabaseUnusable` unless all the databases are reachable, empty and distinct."""
+def require_empty(urls: Mapping[str, str], *, claim: Path | None = None) -> None:
+    """Raise `DatabaseUnusable` unless all the databases are reachable, empty and distinct.
+
+    A database counts as empty if `load` has filled it under the same `claim`.
+    """
     with ExitStack() as stack:
         for name, url in urls.items():
             stack.enter_context(_failures_of(url))
-            connection = stack.enter_context(stack.enter_context(closing(_open(name, url))).reading())
-            _require_empty(connection, name, url)
+            database = stack.enter_context(closing(_open(name, url)))
+            with _failures_of(url, remedy=f"; start its server, or {_elsewhere(name)}"):
+                connection = stack.enter_context(database.reading())
+            _require_empty(connection, name, url, claim)
             if file_of(url) is None and not connection.scalar(_ALONE):  # `load` would wait for its own lock
                 raise DatabaseUnusable(url=url, reason=f"is named twice; name another one with --{name}")
 
 
-def load(folder: Path, urls: Mapping[str, str]) -> None:
+def load(folder: Path, urls: Mapping[str, str], *, claim: Path | None = None) -> None:
     """Load a folder's SQLite files into empty databases, and commit only once all are loaded.
+
+    The databases commit one after the other. So each is marked with a secret, which the file `claim` gets
+    before the first commit. As long as that file exists, a further call replaces the marked databases.
 
     Raises
     ------
     DatabaseUnusable : one cannot be reached, or is not empty
     """
     present = {name: url for name, url in urls.items() if (folder / f"{name}.db").exists()}
+    mark = _mark_in(claim) or secrets.token_hex(16)
     with ExitStack() as stack:
         for name, url in present.items():
             stack.enter_context(_failures_of(url))
             target = stack.enter_context(closing(_open(name, url)))
             writer = stack.enter_context(target.writing())
-            _require_empty(writer, name, url)
+            _require_empty(writer, name, url, claim)
+            leftovers = MetaData()
+            leftovers.reflect(writer)
+            leftovers.drop_all(writer)
             with closing(_open(name, f"sqlite:///{folder / name}.db")) as source, source.reading() as reader:
                 _copy(reader, target, writer)
+            if writer.dialect.supports_comments:
+                writer.execute(SetTableComment(Table(_VERSIONS, MetaData(), comment=mark)))
+        if present and claim is not None:
+            files.replace(claim, mark.encode(), mode=files.PRIVATE)
+            files.sync_folder(claim.parent)
     for name in present:
         (folder / f"{name}.db").unlink()
+
+
+def _mark_in(claim: Path | None) -> str:
+    return claim.read_text() if claim is not None and claim.exists() else ""
 
 
 def _open(name: str, url: str) -> Database:
@@ -159,10 +184,19 @@ def _format_of(connection: Connection) -> str | None:
     return MigrationContext.configure(connection).get_current_revision()
 
 
-def _require_empty(connection: Connection, name: str, url: str) -> None:
-    if inspect(connection).get_table_names():
-        remedy = f"name an empty one with --{name}, or keep all in the market's folder with --sqlite"
-        raise DatabaseUnusable(url=url, reason=f"is not empty, and nothing is overwritten; {remedy}")
+def _require_empty(connection: Connection, name: str, url: str, claim: Path | None) -> None:
+    found = inspect(connection)
+    tables = found.get_table_names()
+    is_marked = _VERSIONS in tables and connection.dialect.supports_comments
+    is_own = is_marked and found.get_table_comment(_VERSIONS)["text"] == _mark_in(claim)
+    if tables and not is_own:
+        raise DatabaseUnusable(
+            url=url, reason=f"is not empty, and nothing is overwritten; {_elsewhere(name)}"
+        )
+
+
+def _elsewhere(name: str) -> str:
+    return f"name an empty one with --{name}, or keep all in the market's folder with --sqlite"
 
 
 def _copy(reader: Connection, target: Database, writer: Connection) -> None:
@@ -186,9 +220,9 @@ def _count_on(writer: Connection, table: Table) -> None:
 
 
 @contextmanager
-def _failures_of(url: str) -> Iterator[None]:
+def _failures_of(url: str, *, remedy: str = "") -> Iterator[None]:
     try:
         yield
     except (SQLAlchemyError, sqlite3.Error) as error:
         reason = str(getattr(error, "orig", None) or error).strip().partition("\n")[0]
-        raise DatabaseUnusable(url=url, reason=reason) from error
+        raise DatabaseUnusable(url=url, reason=reason + remedy) from error

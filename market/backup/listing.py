@@ -16,14 +16,15 @@ from identity.backups.recovery_code import KEY_FILE
 from market.backup import databases
 from market.billing.index import INDEX
 from market.meter_files.tables.table import MAX_BYTES
-from market.storage.folder import PAIRING
+from market.storage.folder import PAIRING, RESTORED_TO
 from market.storage.last_backup import LAST_BACKUP
 from market.storage.own_servers import HOLD_NODE
 from market.storage.readings.inbox import UNFINISHED
 
 LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|meters/[^/]*\.counter|{re.escape(LAST_BACKUP)}|lost\+found)"
-    rf"|{re.escape(INDEX)}|keys/{re.escape(KEY_FILE)}|{HOLD_NODE}/hold\.key"
+    rf"|{re.escape(INDEX)}|keys/{re.escape(KEY_FILE)}|{HOLD_NODE}/hold\.key(\.moving)?"
+    rf"|{RESTORED_TO}|\.restor(ing|e-id)"
     r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-purge|db-journal|(db|toml)\.format-.*)"
 )
 """Files that belong to a running process, or are copied in another way. The index of invoices is built anew.

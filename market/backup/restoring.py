@@ -17,19 +17,21 @@ from identity import files
 from identity.backups.recovery_code import RecoveryCode
 from identity.certificates import Authority
 from market.backup import archive, databases, hold_node, lost_invoices, settings_edits
+from market.backup.access import end_access
 from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
 from market.backup.encryption import keys_near
 from market.backup.lost_invoices import Resumed
+from market.backup.old_folders import find_old_folders, note_restore
 from market.backup.printed_numbers import count_lost
+from market.backup.revoked_keys import revoke_again
 from market.backup.verifying import problems_of
 from market.billing.invoicing.numbering import Gap
 from market.local_time import local_time
-from market.office.cells import spelled_out
 from market.office.changes.change_log import log_restore
-from market.portal.people.accounts import Accounts, Role
+from market.portal.people.accounts import Accounts
 from market.service.duties.erasure import ask_for_erasure, erase_due
-from market.storage.folder import PAIRING, SETTINGS, Town
+from market.storage.folder import SETTINGS, Town
 from market.storage.last_backup import note_backup
 from market.storage.ledger import endpoint_of
 from network.client import Client, Clock
@@ -40,6 +42,9 @@ SCRATCH: Final = ".restoring"
 
 MOVING: Final = ".moving"
 """Inside `SCRATCH`: the names of the entries that are being moved into the new folder, one a line."""
+
+CLAIM: Final = ".restore-id"
+"""In the new folder: names the unfinished restore that has filled databases on a server."""
 
 TIMEOUT_S: Final = 2.0
 """Timeout of the check whether the old ledger still answers, s."""
@@ -95,7 +100,7 @@ def restore(
     ------
     WattloomError : the folder and all databases are as they were
     """
-    with ExitStack() as after_move, _filling(folder) as scratch:
+    with _filling(folder) as scratch, ExitStack() as until_moved:
         tell("the backup is unpacked and checked")
         keys = wishes.keys or keys_near(file)
         facts = archive.unpack(file, scratch, keys=keys).facts
@@ -105,7 +110,7 @@ def restore(
         urls = _urls(Town(scratch), wishes)
         # This refuses an invalid URL before anything else is done.
         settings_edits.set_databases(scratch / SETTINGS, urls)
-        databases.require_empty(urls)
+        databases.require_empty(urls, claim=folder / CLAIM)
         # Until the end, all work is done on the backup's files.
         settings_edits.set_databases(scratch / SETTINGS, {})
         if wishes.gateways:
@@ -121,18 +126,15 @@ def restore(
         if wishes.last_printed:  # checked here, before the old machine is locked out
             most_lost = count_lost(town, wishes.last_printed)
             last_invoice = last_invoice or facts.last_invoice + most_lost
-        _require_gone(town, facts)
-        survivor = hold_node.surviving_node(town, facts, wishes.hold_node)
+        old = find_old_folders(town, facts, folder)
+        _require_gone(town, facts, old.town)
+        survivor = hold_node.surviving_node(town, old, wishes.hold_node)
+        until_moved.enter_context(hold_node.holding_key(survivor))
         notes += hold_node.restore_node(town, survivor)
-        after_move.enter_context(hold_node.giving_up_key(survivor))
-        with closing(
-            town.records()
-        ) as records:  # before any other entry, because it tells where the log resumes
-            log_restore(town, records, facts.made_at_s)
-            for home, runs in records.appliance_runs([each.home for each in records.households()]).items():
-                for run in runs:
-                    records.swap_appliance_run(home, run, run.after_restore())
-        if not facts.is_solo:
+        _resume_records(town, facts)
+        if facts.is_solo:
+            notes += asyncio.run(revoke_again(town, old.town))
+        else:
             tell("the old machine is locked out, and the ledger is compared with the backup")
             endpoint = replace(endpoint_of(town), clock=clock)
             missed = asyncio.run(catch_up(town, endpoint, facts, last_invoice=last_invoice, root=wishes.root))
@@ -143,24 +145,43 @@ def restore(
         if wishes.last_invoice is not None or wishes.last_printed:
             invoices = lost_invoices.resume(town, wishes.last_invoice, last_printed=wishes.last_printed)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
-        notes += _end_access(town)
+        notes += end_access(town, old.town)
         RecoveryCode(town.keys).accept(keys, is_from_owner=bool(wishes.keys))
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
         settings_edits.set_databases(scratch / SETTINGS, urls)
         tell("the databases are filled")
-        databases.load(scratch, urls)
+        databases.load(scratch, urls, claim=folder / CLAIM)
         for copy in scratch.glob("*.db.format-*"):  # a migration's copy still has the homes that were erased
             copy.unlink()
+        _move_all_but_settings(scratch, folder)
+        note_restore(old, folder)
+        hold_node.give_up_key(survivor)
+        (scratch / SETTINGS).rename(folder / SETTINGS)  # from now on, the market can be served
+        (folder / CLAIM).unlink(missing_ok=True)
     return Restored(facts, missed, invoices, notes)
+
+
+def _resume_records(town: Town, facts: MarketDescription) -> None:
+    """Log the restore before any other entry, because that tells where the log resumes."""
+    with closing(town.records()) as records:
+        log_restore(town, records, facts.made_at_s)
+        for home, runs in records.appliance_runs([each.home for each in records.households()]).items():
+            for run in runs:
+                records.swap_appliance_run(home, run, run.after_restore())
 
 
 @contextmanager
 def _filling(folder: Path) -> Iterator[Path]:
-    """Yield a private folder; on success move its contents into `folder`, the settings last."""
+    """Yield a private folder; at the end, remove all that is in `folder` unless it has its settings."""
     is_new = not folder.exists()
+    if (folder / SETTINGS).exists():
+        raise BackupError(
+            f"{folder}: is not empty, and nothing is overwritten; name a new folder. If a restore into this "
+            "one was interrupted, it had finished: start the market"
+        )
     if not is_new and (
         not folder.is_dir()
-        or {each.name for each in folder.iterdir()} - {SCRATCH, "lost+found", *_half_moved(folder)}
+        or {each.name for each in folder.iterdir()} - {SCRATCH, CLAIM, "lost+found", *_half_moved(folder)}
     ):
         raise BackupError(f"{folder}: is not empty, and nothing is overwritten; name a new folder")
     scratch = folder.absolute() / SCRATCH
@@ -171,16 +192,20 @@ def _filling(folder: Path) -> Iterator[Path]:
         folder.chmod(0o700)
         scratch.mkdir(mode=0o700)
         yield scratch
-        entries = sorted(scratch.iterdir(), key=lambda each: each.name == SETTINGS)
-        (scratch / MOVING).write_bytes(b"\n".join(os.fsencode(each.name) for each in entries))
-        _make_durable(scratch)
-        for entry in entries:
-            entry.rename(folder / entry.name)
     finally:
         _clear_up(folder)
         if is_new:
             with suppress(OSError):  # the folder is empty only if the restore has failed
                 folder.rmdir()
+    files.sync_folder(folder)
+
+
+def _move_all_but_settings(scratch: Path, folder: Path) -> None:
+    entries = [each for each in scratch.iterdir() if each.name != SETTINGS]
+    (scratch / MOVING).write_bytes(b"\n".join(os.fsencode(each.name) for each in entries))
+    _make_durable(scratch)
+    for entry in entries:
+        entry.rename(folder / entry.name)
     files.sync_folder(folder)
 
 
@@ -233,12 +258,11 @@ def _require_possible(town: Town, facts: MarketDescription, wishes: RestoreOptio
                 raise BackupError(f"--erased {home}: the backup has no such home; leave it out")
 
 
-def _require_gone(town: Town, facts: MarketDescription) -> None:
+def _require_gone(town: Town, facts: MarketDescription, old: Town | None) -> None:
     """Refuse if the old market is still running: on this machine, or at its own ledger's address."""
     where = ""
     with suppress(WattloomError, OSError):
-        old = Town(Path(facts.folder))
-        if old.secret_of("backup") == town.secret_of("backup") and old.is_served():
+        if old is not None and old.is_served():
             where = f"in {old.path}"
     if facts.is_solo and not where and not town.settings.ledger.address.endswith(":0"):
         with suppress(WattloomError):
@@ -248,40 +272,6 @@ def _require_gone(town: Town, facts: MarketDescription) -> None:
             where = f"at {own.addresses[0]}"
     if where:
         raise BackupError(f"the old market still runs {where}; stop it for good, then restore")
-
-
-def _end_access(town: Town) -> list[str]:
-    """End all sessions, pairings, API tokens and links, lock staff, auditors and guests, and return notes.
-
-    Otherwise the restore would revive the access that ended after the backup. A treasurer who works alone
-    keeps the password, because no colleague can have removed that account.
-    """
-    for file in (town.keys / "portal.key", *town.keys.glob(f"*/{PAIRING}")):
-        file.unlink(missing_ok=True)
-    if not (town.path / "accounts.db").exists():
-        return []
-    with closing(Accounts(town.accounts_url)) as accounts:
-        ended = accounts.withdraw_open_links(now_s=int(time.time()))  # links expire by the machine's clock
-        for token in (tokens := accounts.tokens.all()):
-            accounts.tokens.revoke(token)
-        office = accounts.of_home("")
-        works_alone = [each.role for each in office] == [Role.STAFF]
-        locked = [] if works_alone else [each.name for each in office if each.is_local]
-        guests = [each.name for each in accounts.everybody() if each.role is Role.GUEST]
-        for name in (*locked, *guests):
-            accounts.lock(name)
-    notes = (
-        (ended, f"invitations and recovery links that have ended: {ended}; invite these people again"),
-        (guests, f"guests who are locked: {len(guests)}; their families can remove and invite them again"),
-        (tokens, f"API tokens that have ended: {len(tokens)}; make those that are still needed again"),
-        (
-            locked,
-            f"staff and auditors who are locked: {', '.join(map(spelled_out, locked))}; for each who "
-            "still works for you, run `wattloom market invite` with `--lost NAME`, and check the "
-            "permissions, which are those of the backup; remove the others",
-        ),
-    )
-    return [note for found, note in notes if found]
 
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:

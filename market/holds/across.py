@@ -12,7 +12,7 @@ it does not reveal which trades were declared together and may belong to the sam
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from itertools import pairwise
 from typing import Annotated, Final
@@ -36,6 +36,7 @@ from market.holds.declarations import PrivateTrade, TradeSide
 from market.holds.errors import DeclarationRefused, HoldError
 from market.holds.ledger import LedgerViews
 from market.holds.nodes import NodeConnection
+from market.holds.present_nodes import read_present_nodes
 from market.holds.statements import sales_statement
 from network.client import Refused, whole
 from wattloom.logs import log
@@ -65,6 +66,10 @@ class SalesQuestion(Record, frozen=True, kw_only=True):
     signature: Signature
 
 
+def _node_of(organisation: str, nodes: Iterable[HoldNode]) -> HoldNode | None:
+    return next((node for node in nodes if node.organisation == organisation), None)
+
+
 def _require_within(home: Home, sold_wh: int, length_s: int) -> None:
     if sold_wh > (most_wh := home.limit_wh * length_s // HOUR_S):
         raise DeclarationRefused(
@@ -89,6 +94,7 @@ class Agreements:
         self._trades = trades
         self._sign = sign
         self._billable = BillableSales(organisation, ledger)
+        self._confirmed_by = defaultdict[bytes, set[str]](set)  # by the key of a seller's new node
 
     async def declare(self, trade: PrivateTrade) -> None:
         """Store a declared trade, unless it is a sale that exceeds the seller's grid connection.
@@ -215,23 +221,35 @@ class Agreements:
         Raises `ClientError` if the ledger does not answer.
         """
         since_s = int(self._ledger.clock.contracts_s()) - ASKED_S
-        waiting = await asyncio.to_thread(self._trades.list_unagreed, self._organisation, since_s)
-        bought = defaultdict[tuple[int, str], list[str]](list)
-        for trade in waiting:
-            bought[trade.term, trade.partner].append(trade.commitment_id)
-        for (term, seller), names in bought.items():
+        own = self._organisation
+        partners = await asyncio.to_thread(self._trades.sellers_by_term, own, since_s)
+        present = await read_present_nodes(self._ledger.client) if partners else []
+        for term, seller in partners:
+            node = _node_of(seller, present)
+            if node is None:  # then its homes cannot declare either
+                continue
             try:
-                names.sort()  # so that the order reveals no homes
+                names = await self._to_ask(term, node, since_s)
                 for first in range(0, len(names), AT_ONCE):
-                    await self._ask(term, seller, names[first : first + AT_ONCE])
+                    await self._ask(term, node, names[first : first + AT_ONCE])
             except (HoldError, Refused) as error:
                 log.info("private trades wait", partner=seller, reason=str(error))
 
-    async def _ask(self, term: int, seller: str, names: list[str]) -> None:
-        node = await self._node(term, seller)
-        if node is None:  # then its homes cannot declare either
-            return
-        own = self._organisation
+    async def _to_ask(self, term: int, node: HoldNode, since_s: int) -> list[str]:
+        """Return the purchases that a seller's node has to confirm, sorted so that the order shows no homes.
+
+        A node with a new key may have lost its database. Its bills count a sale only once it has been asked,
+        so it is also asked about the sales that the former node has confirmed.
+        """
+        former = _node_of(node.organisation, (await self._ledger.term(term)).nodes)
+        is_new = former is None or former.public_key != node.public_key
+        bought = await asyncio.to_thread(
+            self._trades.bought_from, node.organisation, term, since_s, with_agreed=is_new
+        )
+        return sorted(bought - self._confirmed_by[node.public_key])
+
+    async def _ask(self, term: int, node: HoldNode, names: list[str]) -> None:
+        own, seller = self._organisation, node.organisation
         statement = sales_statement(self._chain_id, buyer=own, seller=seller, term=term, commitment_ids=names)
         question = SalesQuestion(buyer=own, term=term, commitment_ids=names, signature=self._sign(statement))
         connection = NodeConnection(node)
@@ -251,6 +269,8 @@ class Agreements:
             log.warning("confirmed sales are not owed for", partner=seller, wh=total_wh, owed_wh=owed_wh)
             return
         await asyncio.to_thread(self._trades.agree, bought)
+        if node not in (await self._ledger.term(term)).nodes:
+            self._confirmed_by[node.public_key] |= bought
 
     async def confirm(self, question: SalesQuestion) -> list[str]:
         """Return the commitment IDs from the question that our homes have declared as sales and we can bill.
@@ -264,9 +284,9 @@ class Agreements:
         Refused, NotAnswered : the ledger refuses a higher debt, or does not answer
         """
         term, buyer, names = question.term, question.buyer, question.commitment_ids
-        node = await self._node(term, buyer)
+        node = _node_of(buyer, await read_present_nodes(self._ledger.client))
         if node is None:
-            raise ProofRefused(reason="NO_NODE", sentence=f"{buyer} has no hold node in term {term}")
+            raise ProofRefused(reason="NO_NODE", sentence=f"{buyer} has no hold node")
         statement = sales_statement(
             self._chain_id, buyer=buyer, seller=self._organisation, term=term, commitment_ids=names
         )
@@ -297,10 +317,6 @@ class Agreements:
             raise
         await asyncio.to_thread(self._trades.agree, sold)
         return sorted(sold)
-
-    async def _node(self, term: int, organisation: str) -> HoldNode | None:
-        nodes = (await self._ledger.term(term)).nodes
-        return next((node for node in nodes if node.organisation == organisation), None)
 
     async def _owed_wh(self, term: int, *, seller: str, buyer: str) -> int:
         reference = EnergyOwedRef(term=term, seller=seller, buyer=buyer)

@@ -323,13 +323,28 @@ class DeclaredTrades:
                 if inspect(connection).has_table(table.name):
                     connection.execute(delete(table).where(table.c.party_id == party_id))
 
-    def list_unagreed(self, organisation: str, since_s: int) -> list[PrivateTrade]:
-        """Return the purchases from other organisations that their nodes have not confirmed, since a time.
+    def sellers_by_term(self, organisation: str, since_s: int) -> list[tuple[int, str]]:
+        """Return each term with each other organisation from which homes have bought since a time.
 
         `organisation` is the one whose homes declare here.
         """
-        bought = trades.c.energy_wh > 0, trades.c.partner.not_in(["", organisation])
-        return self._list(*bought, not_(trades.c.agreed), trades.c.ends_at_s >= since_s)
+        bought = trades.c.energy_wh > 0, trades.c.ends_at_s >= since_s
+        asked = select(trades.c.term, trades.c.partner).where(
+            *bought, trades.c.partner.not_in(["", organisation])
+        )
+        with self._database.reading() as connection:
+            return sorted((term, partner) for term, partner in connection.execute(asked.distinct()))
+
+    def bought_from(self, seller: str, term: int, since_s: int, *, with_agreed: bool = False) -> set[str]:
+        """Return the IDs of a term's purchases from an organisation that its node has not confirmed yet."""
+        bought = trades.c.energy_wh > 0, trades.c.ends_at_s >= since_s
+        asked = select(trades.c.commitment_id).where(
+            *bought, trades.c.partner == seller, trades.c.term == term
+        )
+        with self._database.reading() as connection:
+            return set(
+                connection.execute(asked if with_agreed else asked.where(not_(trades.c.agreed))).scalars()
+            )
 
     def _list(self, *where: ColumnElement[bool]) -> list[PrivateTrade]:
         order = trades.c.party_id, trades.c.starts_at_s, trades.c.commitment_id

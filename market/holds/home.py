@@ -6,12 +6,11 @@ that concerns a single purse goes through a hold node, so the ledger's readers c
 
 import time
 from collections.abc import Callable, Container
-from typing import Final, Self
+from typing import Final, Self, TypeVar
 
 from chaincode.api import Record
 from chaincode.api.records import encode, organisation_of
 from chaincode.escrow.errors import NumberUsed
-from chaincode.escrow.hold_nodes import TERM_S
 from chaincode.escrow.records import (
     MAX_NUMBER,
     Agreed,
@@ -28,8 +27,6 @@ from chaincode.escrow.records import (
     Series,
     SeriesRef,
     Settle,
-    Term,
-    TermRef,
     Withdraw,
 )
 from chaincode.escrow.statements import commitment_id, purpose_of, reclaim_statement, sale_statement
@@ -38,6 +35,7 @@ from identity.credentials import AgentIdentity, ClientIdentity
 from identity.parsing import parse
 from market.holds import holds_pb2 as wire
 from market.holds.declarations import Countersignature, Declaration, TradeSide, countersign, declare_with
+from market.holds.directory import NodeDirectory
 from market.holds.errors import NodeRefused, NoPurse, PurseSpoiled
 from market.holds.nodes import HoldNodes
 from market.holds.statements import find_sale_statement, recovery_statement
@@ -46,6 +44,8 @@ from network.client import AsyncClient
 
 WITHDRAW_S: Final = 3_600
 """Validity of a withdrawal's commitment, and of a request to reclaim a purse's balance, s."""
+
+Result = TypeVar("Result")
 
 
 class Payment(Record, frozen=True, kw_only=True):
@@ -86,8 +86,7 @@ class PurseOwner:
             shown = parse(identity.certificate)
             self._party_id = f"{shown.organisation}.{shown.common_name}"
         self.organisation = organisation_of(self._party_id)
-        self._nodes: dict[int, HoldNodes] = {}
-        self._newest_until_s = 0
+        self.directory: Final = NodeDirectory(chain_id, client, lambda: self.now_s())
         self._series: dict[SeriesRef, Series] = {}  # they never change
         self.compared: set[str] = set()
 
@@ -95,22 +94,19 @@ class PurseOwner:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        for nodes in self._nodes.values():
-            await nodes.close()
+        await self.directory.close()
 
     async def nodes(self, term: int | None = None) -> HoldNodes:
         """Return the hold nodes of a term, or of the newest; raise `Refused` if there is none."""
-        if term is None and self.now_s() <= self._newest_until_s:
-            term = max(self._nodes)
-        if term not in self._nodes:
-            found = await self.client.evaluate("escrow:read_term", TermRef(number=term), Term)
-            if term is None:
-                self._newest_until_s = found.ends_at_s - TERM_S // 2  # the next one opens after that
-            if found.number in self._nodes:
-                return self._nodes[found.number]
-            term = found.number
-            self._nodes[term] = HoldNodes(self.chain_id, found)
-        return self._nodes[term]
+        return await self.directory.of_term(term)
+
+    async def relay(self, function: str, argument: Record, result: type[Result]) -> Result:
+        """Call an escrow function through any present hold node. May raise `NodeRefused` or `NodeSilent`."""
+        return await (await self.directory.present()).relay(function, argument, result)
+
+    async def is_over(self, purse: KeptPurse) -> bool:
+        """Tell whether a purse's term has ended, so that its money can be reclaimed without any vote."""
+        return self.now_s() > (await self.nodes(purse.place.term)).term.ends_at_s
 
     async def pay(self, deal: Deal, *, expires_at_s: int, purse: str | None = None) -> Payment:
         """Have the price of a deal held in one purse, and return the proof of payment for the payee.
@@ -167,11 +163,11 @@ class PurseOwner:
         yet are preferred, because a purse reveals that all its trades belong to one home. `terms` are the
         terms in which the payee has purses.
         """
-        newest = (await self.nodes()).term.number
+        holding = [each.number for each in await self.directory.holding_terms(until_s)]
         running = [
             purse
-            for purse in self.wallet.purses(from_term=newest - 1)  # no earlier term still runs
-            if until_s <= (await self.nodes(purse.place.term)).term.ends_at_s
+            for purse in self.wallet.purses(from_term=min(holding, default=1))
+            if purse.place.term in holding
             and (terms is None or purse.place.term in terms)
             and len(self.wallet.promises(purse.name)) < MAX_NUMBER
             and not self.is_set_aside(purse)
@@ -199,9 +195,8 @@ class PurseOwner:
     async def look(self, name: str) -> KeptPurse:
         """Refresh a purse's balance from the ledger, through a hold node, and return the purse."""
         purse = self.wallet.purse(name)
-        nodes = await self.nodes(purse.place.term)
         reference = PurseRef(purse=name, term=purse.place.term)
-        self.wallet.see(await nodes.relay("read_purse", reference, PurseView))
+        self.wallet.see(await self.relay("read_purse", reference, PurseView))
         return self.wallet.purse(name)
 
     async def settle(self, payment: Payment, receipt: Spend) -> Paid:
@@ -211,16 +206,13 @@ class PurseOwner:
         """
         held, deal = payment.held, payment.deal
         request = Settle(held=held, deal=deal, receipt=receipt, agreed=self._agree(payment))
-        nodes = await self.nodes(held.commitment.term)
         try:
-            return await nodes.relay("settle", request, Paid)
+            return await self.relay("settle", request, Paid)
         except NodeRefused as refusal:
             if refusal.code != NumberUsed.code:
                 raise
             name = commitment_id(self.chain_id, held.commitment)
-            return await nodes.relay(
-                "read_paid", PaidRef(term=held.commitment.term, commitment_id=name), Paid
-            )
+            return await self.relay("read_paid", PaidRef(term=held.commitment.term, commitment_id=name), Paid)
 
     def _agree(self, payment: Payment) -> Agreed | None:
         """Return the payee's signed consent to a deal on one of this wallet's offers; otherwise None."""
@@ -239,12 +231,12 @@ class PurseOwner:
         NoPurse : neither purse of the trade is in this wallet
         """
         said = await self._declaration(payment)
-        await (await self.nodes(said.commitment.term)).declare(self.organisation, said)
+        await (await self.directory.present()).declare(self.organisation, said)
 
     async def announce(self, payment: Payment) -> None:
         """Announce a sale before it is paid, so that the buyer can rely on it. Raises as `declare` does."""
         said = await self._declaration(payment)
-        await (await self.nodes(said.commitment.term)).announce(self.organisation, said, payment.held)
+        await (await self.directory.present()).announce(self.organisation, said, payment.held)
 
     async def is_announced(self, payment: Payment) -> bool:
         """As the buyer, tell whether the seller's organisation knows of the sale.
@@ -259,7 +251,7 @@ class PurseOwner:
         key = self.wallet.signer(self.wallet.purse(commitment.purse))
         signature = key.sign(find_sale_statement(commitment_id(self.chain_id, commitment)))
         asked = wire.FindSaleRequest(commitment=encode(commitment), public_key=key.spki, signature=signature)
-        return await (await self.nodes(commitment.term)).has_sale(organisation_of(payment.deal.payee), asked)
+        return await (await self.directory.present()).has_sale(organisation_of(payment.deal.payee), asked)
 
     async def _declaration(self, payment: Payment) -> Declaration:
         commitment, deal = payment.held.commitment, payment.deal
@@ -294,10 +286,9 @@ class PurseOwner:
 
     async def exit(self, held: Held, way: Exit) -> Paid:
         """Submit a certified withdrawal to the ledger; a repeat pays nothing twice."""
-        nodes = await self.nodes(held.commitment.term)
         commitment = held.commitment
         try:
-            return await nodes.relay("withdraw", Withdraw(held=held, exit=way), Paid)
+            return await self.relay("withdraw", Withdraw(held=held, exit=way), Paid)
         except NodeRefused as refusal:
             if refusal.code != NumberUsed.code:
                 raise
@@ -331,7 +322,7 @@ class PurseOwner:
             until_s=until_s,
             opening=purse.opening,
         )
-        await (await self.nodes()).relay("reclaim", request, Record)
+        await self.relay("reclaim", request, Record)
 
     def find(self, beginning: str) -> KeptPurse:
         """Return the one purse whose name or hash starts with `beginning`; else raise `NoPurse`."""

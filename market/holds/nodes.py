@@ -1,15 +1,14 @@
 """A home's client for the hold nodes of a term. It asks all nodes at once, and waits for a quorum."""
 
 import asyncio
-import secrets
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import grpc
 from msgspec.structs import replace
 
-from chaincode.api import ChaincodeError, Record
+from chaincode.api import ChaincodeError
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.escrow.records import Held, HoldNode, SignedCommitment, Term, Vote
 from chaincode.escrow.statements import commitment_id, hold_statement, verify_commitment, verify_votes
@@ -17,7 +16,6 @@ from chaincode.existence.errors import ProofRefused
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.holds import holds_pb2 as wire
-from market.holds.declarations import Declaration
 from market.holds.errors import HoldError, NodeRefused, NodeSilent, NotHeld, PurseSpoiled
 from market.holds.holds_pb2_grpc import HoldNodeStub
 from market.holds.tls import NAME, certificate_of
@@ -31,14 +29,13 @@ AGAIN: Final = {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.RESOURCE_EXHAUSTED}
 LATE_S: Final = 1.0
 """Grace period for slower nodes before a home disconnects, s."""
 
-Result = TypeVar("Result")
-
 
 class NodeConnection:
     """A lazy connection to one hold node, whose TLS certificate must be signed by its key on the ledger."""
 
     def __init__(self, node: HoldNode) -> None:
         self.name = node.organisation
+        self.public_key = node.public_key
         self._node = node
         self._key = VerifyingKey(node.public_key)
         self._channel: grpc.aio.Channel | None = None
@@ -62,6 +59,14 @@ class NodeConnection:
             if not code:
                 await self.close()  # a node that has started again shows another certificate
             raise NodeSilent(sentence) from error
+
+    async def answers(self) -> bool:
+        """Tell whether a server with the node's key is at its address."""
+        try:
+            await self._connected()
+        except HoldError:
+            return False
+        return True
 
     def verify(self, signature: bytes, statement: bytes) -> None:
         """Raise `NodeRefused` unless the node has signed the statement."""
@@ -87,19 +92,18 @@ class NodeConnection:
 
 
 class HoldNodes:
-    """Connections to all hold nodes of one term. Use them on one event loop, and close them at the end."""
+    """The calls that need the votes of one term's nodes; `nodes` are in the order of the term."""
 
-    def __init__(self, chain_id: str, term: Term) -> None:
+    def __init__(self, chain_id: str, term: Term, nodes: Sequence[NodeConnection]) -> None:
         self._chain_id = chain_id
         self.term = term
-        self._nodes = [NodeConnection(node) for node in term.nodes]
+        self._nodes = nodes
         self._late: set[asyncio.Task[Vote]] = set()
 
-    async def close(self) -> None:
-        """Give slower nodes a moment, and disconnect."""
+    async def wait_for_late_votes(self) -> None:
+        """Give slower nodes a moment to learn of the last commitments."""
         if self._late:
             await asyncio.wait(self._late, timeout=LATE_S)
-        await asyncio.gather(*(node.close() for node in self._nodes))
 
     async def hold(self, wanted: Held, before: Sequence[Held]) -> Held:
         """Collect a quorum of votes for a commitment, and return it. Calls to slower nodes continue.
@@ -225,46 +229,3 @@ class HoldNodes:
             for node, answer in zip(self._nodes, answers, strict=True)
             if isinstance(answer, wire.ProveHoldResponse)
         }
-
-    async def declare(self, organisation: str, said: Declaration) -> None:
-        """Send a declaration to one organisation's node only. May raise `NodeRefused` or `NodeSilent`."""
-        await self._node_of(organisation).call("Declare", wire.DeclareRequest(declaration=encode(said)))
-
-    async def announce(self, organisation: str, said: Declaration, held: Held) -> None:
-        """Send a seller's declaration to its organisation's hold node before the payment.
-
-        Raises the same errors as `declare`.
-        """
-        request = wire.AnnounceRequest(declaration=encode(said), held=encode(held))
-        await self._node_of(organisation).call("Announce", request)
-
-    async def has_sale(self, organisation: str, request: wire.FindSaleRequest) -> bool:
-        """Tell whether an organisation's node knows a sale. May raise `NodeRefused` or `NodeSilent`."""
-        has_node = any(node.name == organisation for node in self._nodes)
-        return has_node and bool((await self._node_of(organisation).call("FindSale", request)).is_known)
-
-    def _node_of(self, organisation: str) -> NodeConnection:
-        for node in self._nodes:
-            if node.name == organisation:
-                return node
-        raise NodeRefused("NO_NODE", f"{organisation} has no hold node in this term: tell it yourself")
-
-    async def relay(self, function: str, argument: Record, result: type[Result]) -> Result:
-        """Call an escrow function through a random hold node. May raise `NodeRefused` or `NodeSilent`.
-
-        A function that returns nothing answers with an empty `Record`.
-        """
-        nodes = secrets.SystemRandom().sample(self._nodes, len(self._nodes))
-        for node in nodes[:-1]:
-            try:
-                return await self._relay(node, function, argument, result)
-            except NodeSilent:
-                continue
-        return await self._relay(nodes[-1], function, argument, result)
-
-    async def _relay(
-        self, node: NodeConnection, function: str, argument: Record, result: type[Result]
-    ) -> Result:
-        request = wire.RelayRequest(function=function, arguments=encode(argument))
-        answer = await node.call("Relay", request)
-        return decode(answer.result, result)

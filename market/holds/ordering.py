@@ -6,7 +6,7 @@ from chaincode.api import AlreadyExists, NotFound, Record
 from chaincode.escrow.purses import SIGN_S
 from chaincode.escrow.records import Exit, Order, Ordered, OrderRef
 from chaincode.escrow.statements import purpose_of
-from market.holds.errors import NodeRefused
+from market.holds.errors import NodeRefused, NotHeld
 from market.holds.home import PurseOwner
 from network.client import Refused
 
@@ -52,7 +52,7 @@ async def fill_purses(home: PurseOwner) -> list[str]:
             if first.paid_by is None:
                 await home.cancel_order(reference)
             else:  # under the home's name, this would tell whose purse has paid
-                await (await home.nodes()).relay("cancel_order", reference, Record)
+                await home.relay("cancel_order", reference, Record)
             home.wallet.forget(order_id)
     return waiting
 
@@ -62,7 +62,10 @@ async def _pay_again(home: PurseOwner, order_id: str, purse: str) -> None:
     for held, purpose in home.wallet.promises(purse):
         is_open = home.now_s() <= held.commitment.expires_at_s
         if is_open and isinstance(purpose, Exit) and purpose.order and purpose_of(purpose.order) == order_id:
-            await home.complete(purse)
+            try:
+                await home.complete(purse)
+            except NotHeld:  # the commitment expires within an hour, and other orders must not wait for it
+                return
             await home.exit(home.wallet.promises(purse)[held.commitment.number - 1].held, purpose)
             return
     home.wallet.forget(order_id)
@@ -74,7 +77,7 @@ async def renew_purse(home: PurseOwner, purse: str, amount_nano: int, count: int
     newest = await home.nodes()
     series = await home.series(newest.term.number, amount_nano)
     way = Exit(order=(order := home.wallet.order(series, count, paid_by=purse)))
-    if home.now_s() > (await home.nodes(old.place.term)).term.ends_at_s:
+    if await home.is_over(old):
         await home.reclaim_to(old, way)
     else:
         await home.leave(old, way, order.total_nano)
@@ -100,7 +103,7 @@ async def find_order(home: PurseOwner, term: int, order_id: str) -> Ordered | No
     try:
         if home.wallet.unsigned(order_id)[order_id][0].paid_by is None:
             return await home.client.evaluate("escrow:read_order", reference, Ordered)
-        return await (await home.nodes(term)).relay("read_order", reference, Ordered)
+        return await home.relay("read_order", reference, Ordered)
     except (NodeRefused, Refused) as refusal:
         if refusal.code == NotFound.code:
             return None

@@ -39,7 +39,7 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
         raise PaymentRefused(f"{deal.payee} is paid, which is not a purse of this wallet")
     if deal.offer is not None:
         named = OfferRef(starts_at_s=deal.starts_at_s, offer_id=deal.offer)
-        offered = await (await home.nodes(commitment.term)).relay("read_offer", named, Offered)
+        offered = await home.relay("read_offer", named, Offered)
         check_sale(offered, deal, deal.energy_wh)
     # (2) with time to settle after delivery
     if commitment.expires_at_s < max(deal.ends_at_s, int(home.now_s())) + SETTLE_S:
@@ -52,7 +52,7 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
     # (4) out of a purse that the ledger knows, or will know by the opening
     if held.opening is None:
         reference = PurseRef(purse=commitment.purse, term=commitment.term)
-        view = await nodes.relay("read_purse", reference, PurseView)
+        view = await home.relay("read_purse", reference, PurseView)
         if not view.purse.filled and view.balance_nano < commitment.amount_nano:
             raise PaymentRefused("the ledger does not know the purse, and its opening is missing")
     else:

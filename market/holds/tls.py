@@ -24,6 +24,8 @@ NAME: Final = "hold-node"
 DAYS: Final = 30
 RENEW_S: Final = 15 * 86_400
 CONNECT_S: Final = 5.0
+OTHER_KEY: Final = "OTHER_KEY"
+"""The code of the refusal if another server answers at a node's address, such as the node's successor."""
 
 
 class NodeTls:
@@ -80,6 +82,6 @@ def certificate_of(address: str, public_key: bytes) -> bytes:
         VerifyingKey(public_key).verify(to_wire(shown.signature), shown.tbs_certificate_bytes)
     except IdentityRejected as error:
         raise NodeRefused(
-            "OTHER_KEY", f"hold node {address}: its TLS certificate is not for its registered key"
+            OTHER_KEY, f"hold node {address}: its TLS certificate is not for its registered key"
         ) from error
     return ssl.DER_cert_to_PEM_cert(der).encode()

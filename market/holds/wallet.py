@@ -185,6 +185,14 @@ class Wallet:
         """Forget the purses of an order that was cancelled."""
         self._db.execute("DELETE FROM purse WHERE order_id = ? AND opening IS NULL", (order_id,))
 
+    def void(self, name: str) -> None:
+        """Forget the opening of a purse that can never be funded, because a restore has lost its series."""
+        purse = self.purse(name)
+        view = replace(purse.view, balance_nano=0)
+        self._db.execute(
+            "UPDATE purse SET order_id = NULL, opening = NULL, view = ? WHERE name = ?", (encode(view), name)
+        )
+
     def purses(self, *, from_term: int = 1) -> list[KeptPurse]:
         """Return the purses of all terms, or of the later ones, oldest first."""
         found = self._db.execute(f"{_PURSES} WHERE term >= ? ORDER BY rowid", (from_term,))

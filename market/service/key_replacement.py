@@ -205,7 +205,7 @@ async def _of_agent(town: Town, renewal: KeyRenewal, household: Household, *, ta
     """Replace a hosted agent's key, keeping its mandate and expiry. A revoked agent gets no mandate."""
     name = household.home
     if take_back:
-        await _end_browser_key(town, renewal, name)
+        await end_browser_key(town, renewal, name)
     if not await renewal.is_accepted(name):
         raise RenewalRefused(
             f"{name}: has left, or keeps its own key in a browser, which alone can authorise an agent; let "
@@ -255,7 +255,7 @@ def _old_agent_id(town: Town, household: Household, authorised: set[str]) -> str
     return min(authorised) if len(authorised) == 1 else ""
 
 
-async def _end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
+async def end_browser_key(town: Town, renewal: KeyRenewal, name: str) -> None:
     """Make the key in the market folder a home's only active key again, and cancel its pairing."""
     own = town.member(name)
     bound = await renewal.bound_to(name, own)

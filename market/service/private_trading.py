@@ -4,7 +4,7 @@ import asyncio
 from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass
 from datetime import timedelta
-from functools import partial
+from functools import cached_property, partial
 from typing import Final
 
 from chaincode.accounts.records import Account, Party
@@ -26,7 +26,7 @@ from market.holds.home import Payment
 from market.negotiation.routing import Backbone
 from market.service.health.moment import some_of
 from market.service.market import Market
-from market.service.wallet_copies import copy_wallet, read_copies, restore_wallets
+from market.service.wallet_copies import copy_wallet, read_copies, read_lost_payments, restore_wallets
 from market.storage.folder import Town
 from market.storage.own_servers import backbone_file, hold_node_path, offers_private_trades, runs_backbone
 from network.client import Refused
@@ -141,6 +141,10 @@ class HostedTraders:
         self._sharing: tuple[int, list[SharingBasis]] = 0, []
         self._reading_outlook = asyncio.Lock()
 
+    @cached_property
+    def _lost_payments(self) -> list[Payment]:
+        return read_lost_payments(self._market.town)
+
     async def aclose(self) -> None:
         """Close all traders, which disconnects them from the backbone servers."""
         async with AsyncExitStack() as stack:
@@ -212,6 +216,7 @@ class HostedTraders:
                 acting,
                 self._turns,
                 outlook=partial(self._sale_outlook, home),
+                lost_payments=self._lost_payments,
             )
         if looks:
             self._wind_up(home)

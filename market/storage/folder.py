@@ -63,6 +63,9 @@ SIMULATED: Final = "town-replay"
 SALT_KEY: Final = "salt.key"
 SALT_BYTES: Final = 32
 
+RESTORED_TO: Final = "restored-to"
+"""A file with the path of the folder into which the market was restored, until this one is served again."""
+
 PAIRING: Final = "pairing.json"
 """In a home's folder of keys: the pairing that it has begun."""
 

@@ -42,6 +42,7 @@ PRIVATE: Final = "private"
 
 CODE, PURSES, ORDER, TAKE_OUT = "code.json", "purses.json", "order-{:.16}.json", "take-out.json"
 SALE_LIMITS, STANDING_PAYEES = "sale-limits.json", "standing-payees.json"
+WAITING_PURSES, HOLD_NODE_KEY = "waiting-purses.json", "hold-node.json"
 
 MAX_OWN_OFFERS, MAX_SPARE_KEYS = 50, 10
 """The maximum numbers of a home's own offers and of its codes.
@@ -57,6 +58,7 @@ The agent's standing offers do not count.
 """
 
 T = TypeVar("T")
+Stored = Record | Sequence[Record] | dict[str, int] | str | bool
 
 
 class OfferExceeded(TermsRefused):
@@ -368,6 +370,22 @@ class PrivateTradeStore:
         """Have the agent move all free money from the purses into the home's account."""
         self._set(TAKE_OUT, is_wanted or None)
 
+    def waiting_purses(self) -> dict[str, int]:
+        """Return the purses that are to be emptied but get no votes, each with the end of its term."""
+        return self._read(WAITING_PURSES, dict[str, int]) or {}
+
+    def note_waiting_purses(self, ends_at_s: dict[str, int]) -> None:
+        """Store the purses that the agent empties as soon as it can, at the latest after their term."""
+        self._set(WAITING_PURSES, ends_at_s or None)
+
+    def hold_node_key(self) -> str | None:
+        """Return the public key that the utility's hold node had when the agent last looked, in hex."""
+        return self._read(HOLD_NODE_KEY, str)
+
+    def note_hold_node_key(self, key: str) -> None:
+        """Store the public key of the utility's hold node."""
+        self._set(HOLD_NODE_KEY, key)
+
     def is_settled(self) -> bool:
         """Tell whether all purses are empty, and all trades and offers closed, so that the folder may go."""
         is_closed = [each.is_closed for each in self.trades()] + [
@@ -429,7 +447,7 @@ class PrivateTradeStore:
         except MalformedRecord as error:
             raise damaged(self.path / name) from error
 
-    def _set(self, name: str, value: Record | Sequence[Record] | bool | None) -> None:
+    def _set(self, name: str, value: Stored | None) -> None:
         with self.locked():
             file = self.path / name
             if value is None:
@@ -437,7 +455,7 @@ class PrivateTradeStore:
             elif not file.exists() or file.read_bytes() != encode(value):
                 self._write(name, value)
 
-    def _write(self, name: str, value: Record | Sequence[Record] | str | bool) -> None:
+    def _write(self, name: str, value: Stored) -> None:
         files.replace(self.path / name, encode(value), mode=files.PRIVATE)
 
 

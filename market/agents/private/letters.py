@@ -22,7 +22,7 @@ from identity.digests import with_lengths
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents.private.desk import PrivateTradeStore
-from market.agents.private.trade import PayeePurse, ShownName, StoredTrade, is_usual
+from market.agents.private.trade import MAX_PAYEES, PayeePurse, ShownName, StoredTrade, is_usual
 from market.holds.home import Payment
 from market.negotiation.errors import MessageRefused, NegotiationError
 from market.negotiation.mailbox import Mailbox
@@ -70,7 +70,7 @@ class Word(Record, frozen=True, kw_only=True):
     message: SignedMessage | None
     name: ShownName
     has_left: bool
-    payees: Annotated[list[PayeePurse], Meta(max_length=2)]
+    payees: Annotated[list[PayeePurse], Meta(max_length=MAX_PAYEES)]
     checked: HexDigest | None
     payment: Payment | None
     received_wh: EnergyWh | None

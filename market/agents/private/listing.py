@@ -85,9 +85,8 @@ async def _list(
     )
     offer_id = purpose_of(public)
     signer = purses.wallet.signer(purse)
-    nodes = await purses.nodes(public.term)
     try:
-        found = await nodes.relay(
+        found = await purses.relay(
             "read_offer", OfferRef(starts_at_s=public.starts_at_s, offer_id=offer_id), Offered
         )
     except NodeRefused as refusal:
@@ -105,7 +104,7 @@ async def _list(
             negotiation_key=key.public_key,
             key_signature=key.signing.sign(statement),
         )
-        return (await nodes.relay("publish_offer", publication, Offered)).unsold_wh
+        return (await purses.relay("publish_offer", publication, Offered)).unsold_wh
     if unsold_wh < found.unsold_wh:
         withdrawal = WithdrawOffer(
             starts_at_s=public.starts_at_s,
@@ -114,7 +113,7 @@ async def _list(
             public_key=signer.spki,
             signature=signer.sign(offer_statement(purses.chain_id, offer_id=offer_id, unsold_wh=unsold_wh)),
         )
-        await nodes.relay("withdraw_offer", withdrawal, Offered)
+        await purses.relay("withdraw_offer", withdrawal, Offered)
     elif unsold_wh > found.unsold_wh:  # a restored folder lacks some sales, and must not sell them again
         desk.withdraw(offer, at_s=int(purses.now_s()))
     return unsold_wh

@@ -2,7 +2,8 @@
 
 import hmac
 import shutil
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol
@@ -13,18 +14,21 @@ from chaincode.accounts.errors import InsufficientFunds
 from chaincode.api import NotFound, Record
 from chaincode.api.records import organisation_of
 from chaincode.escrow.records import Exit, Order, OrderRef, Paid, PaidRef, PurseRef, PurseView, Series, Term
-from chaincode.escrow.statements import commitment_id, purpose_of
+from chaincode.escrow.statements import commitment_id, purpose_of, verify_opening
+from chaincode.existence.errors import ProofRefused
 from chaincode.existence.records import Spend
 from identity import files
 from identity.credentials import AgentIdentity
 from market.agents.private.desk import AskedOrder, PurseSums
-from market.agents.private.trade import Obstacle, PayeePurse, StoredTrade
+from market.agents.private.trade import MAX_PAYEES, Obstacle, PayeePurse, StoredTrade
 from market.holds.declarations import Countersignature, TradeSide
-from market.holds.errors import NodeRefused, NoPurse
+from market.holds.errors import NodeRefused, NoPurse, NotHeld, PurseSpoiled
 from market.holds.home import Payment, PurseOwner
 from market.holds.ordering import fill_purses, find_order, renew_purse
 from market.holds.wallet import SECRET_FILE, KeptPurse, Wallet
 from network.client import AsyncClient, Refused
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
 
 WALLET: Final = "wallet"
 """Folder name of a home's first wallet. The wallets of later keys append the key's ID to this name."""
@@ -32,8 +36,8 @@ WALLET: Final = "wallet"
 LOOK_AHEAD: Final = 20
 """A restored wallet stops searching for earnings after this many consecutive purses without any."""
 
-SEARCHED_TERMS: Final = 6
-"""Terms in which a restored wallet looks for its purses: three months."""
+SEARCHED_TERMS, SEARCHED_S = 6, 60 * DAY_S
+"""A restored wallet looks for its purses in so many terms, and in all that have ended within this time, s."""
 
 
 class HomeServices(Protocol):
@@ -139,6 +143,15 @@ class AgentPurses(PurseOwner):
         self.reserved = set(reserved)
         self._wanted: dict[str, int] = {}  # until when a trade needs each order
         self._is_asked = False
+        self.refusals: list[WattloomError] = []
+
+    @contextmanager
+    def noting_refusal(self) -> Iterator[None]:
+        """Add a failure that concerns only one purse to `refusals`, so that the other purses go on."""
+        try:
+            yield
+        except (NodeRefused, NoPurse, NotHeld, PurseSpoiled, Refused) as refusal:
+            self.refusals.append(refusal)
 
     async def submit_order(self, order: Order) -> None:
         """Pay for an order of purses if a trade still needs it.
@@ -152,7 +165,7 @@ class AgentPurses(PurseOwner):
 
     async def cancel_order(self, order: OrderRef) -> None:
         """Cancel an order of purses through a hold node, because an agent's key may only trade."""
-        await (await self.nodes()).relay("cancel_order", order, Record)
+        await self.relay("cancel_order", order, Record)
 
     async def countersign(self, side: TradeSide, payment: Payment) -> Countersignature:
         """Get the home's signature for a declaration."""
@@ -169,19 +182,20 @@ class AgentPurses(PurseOwner):
         """
         own = (each for each in reused if self.wallet.owns(each.purse))
         unspent = {each.term: each.purse for each in own if not self.wallet.promises(each.purse)}
-        newest = (await self.nodes()).term.number
-        terms = [await self._term(number) for number in range(max(newest - 1, 1), newest + 1)]
+        terms = await self.directory.holding_terms(trade.terms.expires_at_s)
         return [
             PayeePurse(
                 term=each.number, purse=unspent.get(each.number) or self.wallet.open_for_payments(each.number)
             )
-            for each in terms
-            if trade.terms.expires_at_s <= each.ends_at_s
+            for each in terms[-MAX_PAYEES:]
         ]
 
     async def hold(self, trade: StoredTrade) -> Payment:
         """Have the hold nodes hold a purchase's price, only once; raise `Waits` until a purse covers it."""
-        deals = {each.term: trade.deal(each.purse) for each in trade.payees}
+        holding = [each.number for each in await self.directory.holding_terms(trade.terms.expires_at_s)]
+        deals = {each.term: trade.deal(each.purse) for each in trade.payees if each.term in holding}
+        if not deals:  # the seller's purses are of no use
+            raise Waits(Obstacle.NEIGHBOUR if holding else Obstacle.SERVERS)
         for purse in self.wallet.purses(from_term=min(deals)):
             for at, (_, purpose) in enumerate(self.wallet.promises(purse.name)):
                 if (deal := deals.get(purse.place.term)) is not None and purpose == deal:
@@ -195,19 +209,15 @@ class AgentPurses(PurseOwner):
         try:
             purse = await self.choose(trade.terms.amount_nano, trade.terms.expires_at_s, deals)
         except NoPurse:
-            raise Waits(await self._fund(trade)) from None
+            raise Waits(await self._fund(trade, max(deals))) from None
         deal = deals[purse.place.term]
         return await self.pay(deal, expires_at_s=trade.terms.expires_at_s, purse=purse.name)
 
-    async def _fund(self, trade: StoredTrade) -> Obstacle:
+    async def _fund(self, trade: StoredTrade, term: int) -> Obstacle:
         """Order the smallest purse that covers a purchase; return what the trade waits for then."""
         amount_nano = purse_for(trade.terms.amount_nano, self._home.amounts_nano)
         if amount_nano is None:
             return Obstacle.LARGER_PURSE
-        newest = (await self.nodes()).term.number
-        term = max((each.term for each in trade.payees if each.term <= newest), default=None)
-        if term is None or trade.terms.expires_at_s > (await self._term(term)).ends_at_s:
-            return Obstacle.NEIGHBOUR  # its purses are of no use
         return await self._order_purse(term, amount_nano, until_s=trade.delivery.start)
 
     async def _order_purse(self, term: int, amount_nano: int, *, until_s: int) -> Obstacle:
@@ -232,26 +242,21 @@ class AgentPurses(PurseOwner):
 
     async def unused_purse(self, delivery: range) -> KeptPurse:
         """Return a purse of the smallest size that nobody has seen yet; raise `Waits` until there is one."""
-        if not self._home.amounts_nano:
+        holding = [each.number for each in await self.directory.holding_terms(delivery.stop)]
+        if not self._home.amounts_nano or not holding:
             raise Waits(Obstacle.SERVERS)
         amount_nano = min(self._home.amounts_nano)
-        newest = (await self.nodes()).term
         await fill_purses(self)
         self.compared.clear()  # after a restore, a purse that was just filled may have traded before
-        for known in self.wallet.purses(from_term=newest.number - 1):
+        for known in self.wallet.purses(from_term=holding[0]):
             if known.opening is None or known.place.amount_nano != amount_nano or self.is_set_aside(known):
                 continue
-            if (
-                not known.view.purse.filled
-                and delivery.stop <= (await self._term(known.place.term)).ends_at_s
-            ):
+            if not known.view.purse.filled and known.place.term in holding:
                 await self._compare(known)
                 purse = await self.look(known.name)
                 if not purse.view.purse.filled and not self.wallet.promises(purse.name):
                     return purse
-        if delivery.stop > newest.ends_at_s:
-            raise Waits(Obstacle.SERVERS)  # the hold nodes have opened no new term
-        raise Waits(await self._order_purse(newest.number, amount_nano, until_s=delivery.start))
+        raise Waits(await self._order_purse(holding[-1], amount_nano, until_s=delivery.start))
 
     async def awaits_purse(self) -> bool:
         """Tell whether the home has paid for a purse that its utility has not signed yet."""
@@ -263,14 +268,21 @@ class AgentPurses(PurseOwner):
         """Move the money of an offer's purse into a new purse; return False while that is under way.
 
         Moving it into the account would show the ledger's readers whose offer it was. If the utility no
-        longer signs a purse of that size, the money stays until the family takes it out.
+        longer signs a purse of that size, or if hold nodes are lost, the money stays until the family takes
+        it out, or until `renew_leftovers` can move it.
         """
         await fill_purses(self)  # which also completes, or cancels, an earlier attempt
         if any(first.paid_by == name for first, *_ in self.wallet.unsigned().values()):
             return False
-        await self._compare(self.wallet.purse(name))
-        purse = await self.look(name)
         newest = (await self.nodes()).term.number
+        known = self.wallet.purse(name)
+        is_over = await self.is_over(known)
+        can_leave = is_over or await self.directory.can_hold(known.place.term)
+        if not can_leave or not await self.directory.can_hold(newest):
+            return True
+        if not is_over:
+            await self._compare(known)
+        purse = await self.look(name)
         amount_nano = purse.place.amount_nano
         if not purse.view.purse.offers or not self._is_renewable(purse):
             return True
@@ -292,45 +304,70 @@ class AgentPurses(PurseOwner):
             and not view.purse.frozen
         )
 
-    async def renew_leftovers(self) -> None:
-        """Renew the purses of offers that the home's folder has lost, as after a restore."""
+    async def renew_leftovers(self, *, unless: Container[str] = ()) -> None:
+        """Renew the purses of offers that have ended without that, or that a restore has lost."""
         for purse in self.wallet.purses():
-            if purse.view.purse.offers and purse.name not in self.reserved and self._is_renewable(purse):
-                await self.renew(purse.name)
+            is_free = purse.name not in self.reserved and purse.name not in unless
+            if purse.view.purse.offers and is_free and self._is_renewable(purse):
+                with self.noting_refusal():
+                    await self.renew(purse.name)
+
+    async def has_seat(self, node_key: bytes, term: int) -> bool:
+        """Tell whether a term lists a hold node's key. A restored ledger may not have opened the term yet."""
+        if term > (await self.nodes()).term.number:
+            return False
+        return any(node.public_key == node_key for node in (await self._term(term)).nodes)
 
     async def find_paid(self, payment: Payment) -> Paid | None:
         """Return what the ledger has paid for a commitment, if it has."""
         commitment = payment.held.commitment
         asked = PaidRef(term=commitment.term, commitment_id=commitment_id(self.chain_id, commitment))
         try:
-            return await (await self.nodes(commitment.term)).relay("read_paid", asked, Paid)
+            return await self.relay("read_paid", asked, Paid)
         except NodeRefused as refusal:
             if refusal.code != NotFound.code:
                 raise
         return None
 
-    async def take_out(self, *, all_of_it: bool) -> None:
+    async def take_out(self, *, all_of_it: bool, waiting: Container[str] = ()) -> dict[str, int]:
         """Move free money from the purses into the home's account.
 
-        Without `all_of_it`, only unused purses whose term is over are emptied. They have made no trade that
-        could then be linked to the home's name. Reserved purses stay as they are.
+        Without `all_of_it`, only the `waiting` purses are emptied, and unused purses whose term is over.
+        Those have made no trade that could then be linked to the home's name. Reserved purses stay as they
+        are.
+
+        Returns the purses that must wait because they get no votes, each with the end of its term.
         """
+        later = {}
         for known in self.wallet.purses():
             if not known.view.balance_nano or known.name in self.reserved:
                 continue
-            is_over = self.now_s() > (await self._term(known.place.term)).ends_at_s
-            is_unused = known.opening is not None and not self.wallet.promises(known.name)
-            if all_of_it or (is_over and is_unused and not known.view.purse.offers):
-                await self._empty(await self.look(known.name), is_over=is_over)
-                await self.look(known.name)
+            with self.noting_refusal():
+                is_unused = known.opening is not None and not self.wallet.promises(known.name)
+                is_unused = is_unused and not known.view.purse.offers
+                is_wanted = all_of_it or known.name in waiting or (is_unused and await self.is_over(known))
+                if is_wanted and not await self._empty(known.name):
+                    later[known.name] = (await self._term(known.place.term)).ends_at_s
+        return later
 
-    async def _empty(self, purse: KeptPurse, *, is_over: bool) -> None:
-        if is_over:
-            if purse.view.balance_nano:
-                await self.reclaim(purse.name)
-            return
-        if purse.view.purse.frozen:  # it can be reclaimed after its term
-            return
+    async def _empty(self, name: str) -> bool:
+        """Move a purse's free money into the account; return False if that must wait for its term's end."""
+        purse = await self.look(name)
+        if not purse.view.balance_nano:
+            return True
+        if await self.is_over(purse):
+            await self.reclaim(name)
+        elif purse.view.purse.frozen or not await self.directory.can_hold(purse.place.term):
+            return False
+        else:
+            try:
+                await self._withdraw_free(purse)
+            except (NotHeld, PurseSpoiled):
+                return False
+        await self.look(name)
+        return True
+
+    async def _withdraw_free(self, purse: KeptPurse) -> None:
         await self.complete(purse.name)
         for held, way in self.wallet.promises(purse.name):
             is_open = held.commitment.number not in purse.view.purse.used
@@ -342,26 +379,39 @@ class AgentPurses(PurseOwner):
 
     async def search(self) -> None:
         """After a restore, add the purses that this wallet has ordered or was paid into since its backup."""
-        newest = (await self.nodes()).term.number
-        for term in range(max(newest - SEARCHED_TERMS, 0) + 1, newest + 1):
-            await self._search_orders(term)
-            await self._search_earnings(term)
-        await fill_purses(self)
-        for purse in self.wallet.purses(from_term=newest - SEARCHED_TERMS + 1):
+        terms = await self.directory.terms_since(self.now_s() - SEARCHED_S, at_least=SEARCHED_TERMS)
+        for term in terms:
+            await self._search_orders(term.number)
+            await self._search_earnings(term.number)
+        with self.noting_refusal():
+            await fill_purses(self)
+        for purse in self.wallet.purses(from_term=terms[0].number):
             await self.look(purse.name)
 
     async def find_restored(self) -> None:
         """Update the wallet with the orders and withdrawals that a hold node has repeated after a restore.
 
-        Only the last two terms are searched.
+        Only the running terms are searched, and at least the last two.
         """
-        first_term = max((newest := (await self.nodes()).term.number) - 1, 1)
-        for term in range(first_term, newest + 1):
-            await self._search_orders(term)
-        await fill_purses(self)
-        for purse in self.wallet.purses(from_term=first_term):
+        terms = await self.directory.terms_since(self.now_s(), at_least=2)
+        for term in terms:
+            await self._search_orders(term.number)
+        with self.noting_refusal():
+            await fill_purses(self)
+        for purse in self.wallet.purses(from_term=terms[0].number):
             if purse.opening is not None or purse.view.balance_nano:
-                await self.look(purse.name)
+                await self._void_if_lost(await self.look(purse.name))
+
+    async def _void_if_lost(self, purse: KeptPurse) -> None:
+        """Write off a purse whose series a restored ledger has replaced. That ledger never charged for it."""
+        if purse.opening is None or purse.view.purse.filled:
+            return
+        if (series := await self._series_of(purse.place.term, purse.place.amount_nano)) is None:
+            return
+        try:
+            verify_opening(self.chain_id, purse.name, purse.opening, series)
+        except ProofRefused:
+            self.wallet.void(purse.name)
 
     async def _series_of(self, term: int, amount_nano: int) -> Series | None:
         try:
@@ -379,12 +429,11 @@ class AgentPurses(PurseOwner):
                 self.wallet.forget(order_id)
 
     async def _search_earnings(self, term: int) -> None:
-        nodes = await self.nodes()
         is_found = True
         while is_found:
             is_found = False
             for name in self.wallet.next_for_payments(term, LOOK_AHEAD):
-                view = await nodes.relay("read_purse", PurseRef(purse=name, term=term), PurseView)
+                view = await self.relay("read_purse", PurseRef(purse=name, term=term), PurseView)
                 while (view.balance_nano or view.purse.used) and not self.wallet.owns(name):
                     is_found = bool(self.wallet.open_for_payments(term))
 

@@ -24,6 +24,9 @@ QUARTER_S, LONGEST_S = 900, 4 * 3_600
 MAX_WH, MAX_NANO_PER_WH = 1_000_000, 5_000_000
 NAME_LETTERS: Final = 40
 
+MAX_PAYEES: Final = 2
+"""Maximum number of purses that a seller names for one payment. A letter has no room for more."""
+
 STANDING: Final = "standing"
 """The prefix of the IDs of those public offers that an agent has made by itself."""
 

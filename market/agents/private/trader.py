@@ -12,7 +12,7 @@ Each step is safe to repeat, and its result is stored before the next one begins
 """
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
 from typing import Any, Final, NamedTuple
 
@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from chaincode.api import ChaincodeError
 from chaincode.escrow.errors import NotDelivered
+from chaincode.escrow.records import Commitment
 from chaincode.escrow.statements import commitment_id, purpose_of
 from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.letters import Post, is_unconfirmed, word_of
@@ -112,7 +113,8 @@ class Turns:
 class PrivateTrader:
     """Advances the private trades in one home's folder. Call `step` repeatedly, and `close` at the end.
 
-    With `outlook`, it also sells by itself within the family's limits.
+    With `outlook`, it also sells by itself within the family's limits. `lost_payments` are those that the
+    ledger has made since the backup from which the market was restored; the trader declares its own.
     """
 
     def __init__(
@@ -123,12 +125,15 @@ class PrivateTrader:
         turns: Turns | None = None,
         *,
         outlook: ReadOutlook | None = None,
+        lost_payments: Sequence[Payment] = (),
     ) -> None:
         self.desk: Final = desk
         self.home = home
         self._turns = turns or Turns(home.now_s)
         self._post = Post(desk, backbone, home.now_s)
         self._seller = None if outlook is None else StandingSeller(desk, outlook, home.now_s)
+        self._lost_payments = lost_payments
+        self._declared_lost: set[Commitment] = set()
         self._held: set[str] = set()
         self._retries = Retries(home.now_s)
         self._stack = AsyncExitStack()
@@ -261,8 +266,13 @@ class PrivateTrader:
             return await self._check(trade, payment)
         if trade.paid is None:
             return await self._settle(trade, payment) if now_s > trade.delivery.stop else {}
+        return await self._declare(trade, payment)
+
+    async def _declare(self, trade: StoredTrade, payment: Payment) -> dict[str, object]:
         purses = await self._purses(trade)
         await purses.look(payment.held.commitment.purse if trade.side is Side.BUYER else payment.deal.payee)
+        if await purses.find_paid(payment) is None:  # a restored ledger has lost the payment
+            return {"paid": None, "is_announced": False}
         await purses.declare(payment)
         return {"is_declared": True}
 
@@ -274,7 +284,7 @@ class PrivateTrader:
         # A new purse for each automatic sale would leave hundreds of purses with a few cents each.
         reused = self.desk.standing_payees() if is_standing else []
         if not (payees := await (await self._purses(trade)).open_payees(trade, reused)):
-            raise Waits(Obstacle.SERVERS)  # the hold nodes have opened no new term
+            raise Waits(Obstacle.SERVERS)  # no running term has enough hold nodes
         if is_standing:
             self.desk.note_standing_payees(payees)
         return {"payees": payees}
@@ -321,6 +331,8 @@ class PrivateTrader:
         purses = await self._purses(trade)
         paid = await purses.find_paid(payment)
         if paid is None and trade.receipt is not None and is_in_time:
+            if not await purses.is_announced(payment):  # the seller's utility was restored meanwhile
+                return {"is_announced": False}
             try:
                 paid = await purses.settle(payment, trade.receipt)
             except NodeRefused as refusal:
@@ -352,29 +364,76 @@ class PrivateTrader:
             await self._tidy(takes_out)
 
     async def _tidy(self, takes_out: bool) -> None:
-        """Maintain the wallets: recover purses after a restore, take money out, and delete old trades."""
+        """Maintain the wallets: recover purses after a restore, take money out, and delete old trades.
+
+        If a purse fails, the others are still maintained, and its error is raised at the end.
+        """
         wallets = await self._wallets()
-        made_ns = made_at_ns(self.desk.path)
-        if self.desk.purses().searched_ns != made_ns:
-            for purses in wallets:
-                await purses.search()
-            self._note_sums(wallets, made_ns)
+        await self._recover(wallets)
+        waiting = self.desk.waiting_purses()
+        later: dict[str, int] = {}
         for purses in wallets:
             await purses.find_restored()
             purses.compared.clear()  # a purse that was found may have traded
-            if purses is wallets[0]:
-                await purses.renew_leftovers()
-            else:  # a former key may have been stolen, so its wallet is emptied, and its offers end
-                for offer in self.desk.public_offers():
-                    if offer.is_open(int(self.home.now_s())) and purses.wallet.owns(offer.purse or ""):
-                        self.desk.withdraw(offer, at_s=int(self.home.now_s()))
-                purses.reserved.clear()
-            await purses.take_out(all_of_it=takes_out or purses is not wallets[0])
-        self._note_sums(wallets, made_ns)
+            if purses is not wallets[0]:
+                self._end_offers_of(purses)
+            else:
+                await purses.renew_leftovers(unless=waiting)
+            later |= await purses.take_out(all_of_it=takes_out or purses is not wallets[0], waiting=waiting)
+        self._note_sums(wallets, self.desk.purses().searched_ns)
+        refusals = [refusal for purses in wallets for refusal in purses.refusals]
+        self.desk.note_waiting_purses(waiting | later if refusals else later)
+        if refusals:
+            raise refusals[0]
         if takes_out:
             self.desk.take_out(is_wanted=False)
         self._tidied_s = self.home.now_s()
         self.desk.forget(int(self._tidied_s) - KEPT_S, offers_before_s=int(self._tidied_s) - DAY_S)
+
+    def _end_offers_of(self, purses: AgentPurses) -> None:
+        """End the offers of a former key's wallet, which is emptied because the key may have been stolen."""
+        now_s = int(self.home.now_s())
+        for offer in self.desk.public_offers():
+            if offer.is_open(now_s) and purses.wallet.owns(offer.purse or ""):
+                self.desk.withdraw(offer, at_s=now_s)
+        purses.reserved.clear()
+
+    async def _recover(self, wallets: list[AgentPurses]) -> None:
+        """Catch up after a restore of the home's folder, or after its utility's hold node got a new key."""
+        own = wallets[0]
+        node_key = (await own.directory.present()).key_of(own.organisation) or b""
+        known_key = self.desk.hold_node_key()
+        made_ns = made_at_ns(self.desk.path)
+        if self.desk.purses().searched_ns != made_ns or known_key not in (None, node_key.hex()):
+            for purses in wallets:
+                await purses.search()
+            self._note_sums(wallets, made_ns)
+        if node_key and known_key != node_key.hex():
+            await self._declare_again(own, node_key)
+            self.desk.note_hold_node_key(node_key.hex())
+        for purses in wallets:
+            await self._declare_lost(purses)
+
+    async def _declare_again(self, purses: AgentPurses, node_key: bytes) -> None:
+        """Reopen the trades that were declared to a former hold node, whose database may be lost."""
+        for trade in self.desk.trades():
+            if trade.payment is None or not trade.is_checked or not _may_go_on(trade, self.home.now_s()):
+                continue
+            if trade.is_closed and not trade.is_declared:
+                continue
+            if not await purses.has_seat(node_key, trade.payment.held.commitment.term):
+                self.desk.change(trade.trade_id, _undeclared)
+
+    async def _declare_lost(self, purses: AgentPurses) -> None:
+        """Declare the wallet's trades that a restore has found on the ledger, and that its backup lacks."""
+        names = {each.name for each in purses.wallet.purses()} if self._lost_payments else set()
+        for payment in self._lost_payments:
+            is_own = not names.isdisjoint((payment.held.commitment.purse, payment.deal.payee))
+            is_recent = self.home.now_s() < payment.deal.starts_at_s + KEPT_S
+            if is_own and is_recent and payment.held.commitment not in self._declared_lost:
+                with purses.noting_refusal():
+                    await purses.declare(payment)
+                    self._declared_lost.add(payment.held.commitment)
 
     async def _purses(self, trade: StoredTrade) -> AgentPurses:
         """Return the wallet that owns one of the trade's purses, or else that of the current key."""
@@ -416,6 +475,10 @@ def _may_go_on(trade: StoredTrade, now_s: float) -> bool:
     if trade.payment is not None or (trade.side is Side.SELLER and trade.payees):
         return now_s < trade.terms.expires_at_s  # money that was held in time may reach the seller late
     return now_s < trade.delivery.start
+
+
+def _undeclared(trade: StoredTrade) -> StoredTrade:
+    return replace(trade, is_announced=False, is_declared=False, is_closed=False)
 
 
 def _talks(trade: StoredTrade, now_s: int) -> bool:

@@ -223,7 +223,7 @@ def restore(
         Path | None,
         typer.Option(
             help="Folder that the market's hold node has used last, such as old/servers/hold-node; never an "
-            "older copy. Default: the one in the old market's folder, or else the node gets a new key."
+            "older copy. Default: the one in the market's last folder, or else the node gets a new key."
         ),
     ] = None,
 ) -> None:
@@ -233,6 +233,7 @@ def restore(
     """
     from market.backup import restoring
     from market.backup.encryption import keys_near
+    from wattloom.processes import cleaning_up_when_stopped
 
     for address in gateway or ():
         if not is_address(address):
@@ -256,7 +257,7 @@ def restore(
         root=None if authority is None else Authority.load(authority),
         hold_node=hold_node,
     )
-    with show_progress() as shown:
+    with cleaning_up_when_stopped(), show_progress() as shown:
         restored = restoring.restore(file, folder, wishes, tell=shown.show)
     typer.echo(f"{folder}: is restored as of {_moment(restored.facts)}")
     for line in _what_follows(restored, folder):
@@ -368,7 +369,9 @@ def _missed_on_network(missed: "Missed", folder: Path) -> Iterator[str]:
         yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
     if missed.replaced_officers:
         names = _all(missed.replaced_officers)
-        yield f"officers with a newer key, whose old one acts again; name each to replace-key: {names}"
+        yield f"officers whose keys were replaced since the backup, and have got new ones again: {names}"
+    if missed.lacks_trades:
+        yield "blocks are pruned, so bills may miss private trades; restore again with an archive's --gateway"
     if missed.other_agents:
         homes = _all(missed.other_agents)
         yield f"homes with a newer agent; name each to renew-keys --take-back, then replace-key: {homes}"
@@ -436,7 +439,7 @@ def _resumed(resumed: "Resumed") -> Iterator[str]:
     if resumed.next_printed:
         yield (
             f"the next printed numbers are {resumed.next_printed}; if you have sent one of them, restore "
-            "again, and give the last printed number of each range as --last-invoice"
+            "again into a new folder, and give the last printed number of each range as --last-invoice"
         )
 
 

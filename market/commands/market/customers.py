@@ -256,7 +256,10 @@ def invite_homes(
     semicolons: Semicolons = False,
     as_json: AsJson = False,
 ) -> None:
-    """Invite all homes that have no portal account and no invitation, by e-mail or by letter."""
+    """Invite all homes that have no portal account and no invitation, by e-mail or by letter.
+
+    The customers of homes whose residents a restore has locked get a recovery link for each of them.
+    """
     from market.commands.market.portal import last_url
     from market.portal.people.accounts import Accounts
     from market.portal.people.inviting import InvitationMethod, Inviting, Mailed

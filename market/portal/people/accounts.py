@@ -260,6 +260,15 @@ class Accounts:
             connection.execute(_signing_out_everywhere(name).values(password=""))
             self.passkeys.forget(connection, name)
 
+    def locked_residents(self, *, invited_since_s: int) -> dict[str, list[str]]:
+        """Return the names of locked residents by home, except those with a recovery link since a time."""
+        recent = select(invitations.c.account).where(invitations.c.until_s >= invited_since_s + INVITED_S)
+        locked = accounts.c.role == Role.HOME.value, accounts.c.password == "", accounts.c.name.not_in(recent)
+        found: dict[str, list[str]] = {}
+        for row in self._database.rows(select(accounts).where(*locked).order_by(accounts.c.name)):
+            found.setdefault(row.home, []).append(row.name)
+        return found
+
     def invited_homes(self) -> dict[str, int]:
         """Return, by home, when its latest unused invitation was created, Unix seconds."""
         rows = self._database.rows(select(invitations).where(_FOR_A_HOME).order_by(invitations.c.until_s))

@@ -3,11 +3,14 @@
 An invitation is stored before it is sent. It is withdrawn if sending has certainly failed, and logged
 otherwise. A home therefore never gets two invitations unless a clerk asks for a new one, which cancels the
 earlier link.
+
+Residents whom a restore has locked get recovery links in the same way. These go to the home's customer, who
+knows which of them still live there.
 """
 
 import random
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from datetime import date
 from enum import StrEnum
 
@@ -22,7 +25,7 @@ from market.office.customers.home_table import write_table
 from market.office.customers.lookup import customers_in_file, homes_customers
 from market.office.homes.search import HomeState, state_of
 from market.portal.language import PORTAL
-from market.portal.people.accounts import INVITED_S, Accounts
+from market.portal.people.accounts import INVITED_S, Accounts, Role
 from market.storage.folder import Town
 from market.storage.mail import MAX_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.storage.records import Records
@@ -39,6 +42,7 @@ LETTER_COLUMNS = (
     "language",
     "link",
     "valid_until",
+    "account",
 )
 
 NOT_TAKEN = (NotSent, MailRefused)
@@ -105,6 +109,7 @@ class Inviting:
         end_misaddressed(town, records, accounts, only)
         signed_up = accounts.homes_with_accounts()
         invited_s = accounts.invited_homes()
+        self._locked = accounts.locked_residents(invited_since_s=max(again_before_s, now_s - INVITED_S))
         for household in records.households():
             if (
                 state_of(household, today) is HomeState.LEFT
@@ -112,9 +117,10 @@ class Inviting:
                 or (only and household.home not in only)
             ):
                 continue
-            if household.home in signed_up:
+            is_locked = household.home in self._locked
+            if household.home in signed_up and not is_locked:
                 way = InvitationMethod.HAS_ACCOUNT
-            elif household.home in invited_s and invited_s[household.home] >= again_before_s:
+            elif not is_locked and invited_s.get(household.home, -1) >= again_before_s:
                 way = InvitationMethod.INVITED
             elif (customer := self._customers.get(household.home)) is None:
                 way = InvitationMethod.NO_CUSTOMER
@@ -168,11 +174,12 @@ class Inviting:
         rows = [
             {f"address_{number}": line for number, line in enumerate(customer.address, 1)}
             | {"home": home, "name": customer.name, "language": customer.language.value}
-            | {"link": link, "valid_until": str(self._last_day())}
+            | {"link": link, "valid_until": str(self._last_day()), "account": account}
             for home in self.ways[InvitationMethod.LETTER]
-            if (customer := self._customers[home]) and (link := self._link(home, by))
+            if (customer := self._customers[home])
+            for account, link in self._links(home, by).items()
         ]
-        homes = [row["home"] for row in rows]
+        homes = list(dict.fromkeys(row["home"] for row in rows))
         log_invitations(self._records, self._by, homes, InvitationMethod.LETTER.value)
         return homes, write_table(LETTER_COLUMNS, rows, separator=separator)
 
@@ -181,15 +188,16 @@ class Inviting:
         customer = self._customers[home]
         # One connection per message: after a failure it is unknown which messages were sent.
         with connected(settings, self._town.path) as server:
-            if (link := self._link(home, by)) is None:
+            if not (links := self._links(home, by)):
                 return False
-            subject, text = self._words(customer, utility, link)
+            subject, text = self._words(customer, utility, links)
             may_have_left = True
             try:
                 send(server, sender=settings.sender, to=customer.email, subject=subject, text=text)
             except NOT_TAKEN:
                 may_have_left = False
-                self._accounts.withdraw_invitation(link.rpartition("/")[2])
+                for link in links.values():
+                    self._accounts.withdraw_invitation(link.rpartition("/")[2])
                 raise
             finally:
                 if may_have_left:
@@ -197,27 +205,49 @@ class Inviting:
                     log_invitations(self._records, self._by, [home], way, email=customer.email)
         return True
 
-    def _link(self, home: str, by: str) -> str | None:
-        code = self._accounts.invite_once(home, now_s=self._now_s, again_before_s=self._again_before_s, by=by)
-        return code and f"{self._url}/welcome/{code}"
+    def _links(self, home: str, by: str) -> dict[str, str]:
+        """Return a home's new links by the name of the locked account; the name of a new account is empty."""
+        accounts, now_s = self._accounts, self._now_s
+        locked = self._locked.get(home, ())
+        codes = {name: accounts.invite(Role.HOME, home, now_s=now_s, account=name, by=by) for name in locked}
+        if not locked and (
+            code := accounts.invite_once(home, now_s=now_s, again_before_s=self._again_before_s, by=by)
+        ):
+            codes[""] = code
+        return {name: f"{self._url}/welcome/{code}" for name, code in codes.items()}
 
     def _last_day(self) -> date:
         """Return the last day on which a link is valid all day."""
         return date.fromordinal(local_time(self._now_s + INVITED_S, self._town.settings.zone).toordinal() - 1)
 
-    def _words(self, customer: Customer, utility: str, link: str) -> tuple[str, str]:
+    def _words(self, customer: Customer, utility: str, links: Mapping[str, str]) -> tuple[str, str]:
         def _(sentence: str, **values: object) -> str:
             return translate(PORTAL, customer.language.value, sentence, **values)
 
-        paragraphs = (
-            _("Hello %(name)s,", name=customer.name),
-            _(
-                "%(utility)s invites you to its portal, which shows your energy and your bills.",
-                utility=utility,
-            ),
-            _("Choose how you sign in here:") + f"\n{link}",
-            _("The link works once, until %(day)s. Do not pass it on.", day=self._last_day()),
-        )
+        if "" in links:
+            paragraphs = [
+                _(
+                    "%(utility)s invites you to its portal, which shows your energy and your bills.",
+                    utility=utility,
+                ),
+                _("Choose how you sign in here:") + f"\n{links['']}",
+                _("The link works once, until %(day)s. Do not pass it on.", day=self._last_day()),
+            ]
+        else:
+            paragraphs = [
+                _(
+                    "%(utility)s has restored its portal from a backup, so these accounts of your home need "
+                    "a new password:",
+                    utility=utility,
+                ),
+                *(f"{name}\n{link}" for name, link in links.items()),
+                _(
+                    "Each link works once, until %(day)s. Pass it on only to somebody who should still see "
+                    "your home.",
+                    day=self._last_day(),
+                ),
+            ]
+        paragraphs.insert(0, _("Hello %(name)s,", name=customer.name))
         subject = _("Your invitation from %(utility)s", utility=" ".join(utility.split()))
         return subject, "\n\n".join(paragraphs) + "\n"
 

@@ -150,6 +150,7 @@ class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
     offers_nano : the part that is in the purses of public offers
     amounts_nano : the sizes of new purses
     is_taking_out : the agent has still to move the purses' money into the account
+    waits_until_s : some of that money gets no hold nodes' votes, and moves once their term ends at this time
     """
 
     balance_nano: int | None
@@ -158,6 +159,7 @@ class MoneyFigures(msgspec.Struct, frozen=True, kw_only=True):
     amounts_nano: list[int]
     is_taking_out: bool
     offers_nano: int = 0
+    waits_until_s: int | None = None
 
     @property
     def free_nano(self) -> int:
@@ -341,6 +343,7 @@ def money_figures(site: DeskSite, *, asks_ledger: bool = True) -> MoneyFigures:
         held_nano=purses.held_nano,
         amounts_nano=sorted(site.amounts_nano),
         is_taking_out=site.desk.takes_out(),
+        waits_until_s=max(site.desk.waiting_purses().values(), default=None),
         offers_nano=sum(each.purse_nano for each in site.desk.public_offers() if not each.is_closed),
     )
 

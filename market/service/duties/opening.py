@@ -42,6 +42,7 @@ from market.service.duties.settlement_mode import (
 )
 from market.service.market import Market, submit_once
 from market.storage.agenda import AHEAD as AHEAD
+from market.storage.folder import RESTORED_TO
 from market.storage.ledger_rules import missing_vote
 from market.storage.own_prices import PricesUnconfirmed, in_place_of_example, require_own_prices
 from market.storage.proofs import sealed_tariff
@@ -62,6 +63,7 @@ LEDGER_LAG_S: Final = 30
 
 async def prepare(market: Market) -> None:
     """Register new homes on the ledger, and open the coming days; safe to repeat."""
+    (market.town.path / RESTORED_TO).unlink(missing_ok=True)
     await open_own_account(market)
     # Before `match_homes`, for the same reason as in `registration.gather`.
     await skip_for_absent(market, market.records.households())

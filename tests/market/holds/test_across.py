@@ -239,7 +239,7 @@ async def test_a_key_that_has_ended_declares_no_sale_in_its_homes_name(two):
     kept, lost = hills.member("dan", "home"), issue()
     browser, begun = issue(attributes=IN_BROWSER), issue(attributes=IN_BROWSER)
     async with two.home("hills", "dan") as dan:
-        sale, nodes = await two.buy(1, dan.wallet.open_for_payments(1)), await dan.nodes(1)
+        sale, nodes = await two.buy(1, dan.wallet.open_for_payments(1)), await dan.directory.present()
         await dan.client.submit("accounts:open", Party(party_id=party_id))
         with two.client("hills", "office", "registrar") as office:
             office.submit("registry:replace_client", Binding(party_id=party_id, client_id=browser.client_id))
@@ -279,7 +279,7 @@ async def test_an_announced_sale_counts_as_far_as_it_is_paid_although_its_seller
             commitment=encode(commitment), public_key=stranger.spki, signature=signature
         )
         with pytest.raises(NodeRefused, match="key"):
-            await (await bob.nodes(1)).has_sale("vale", asked)
+            await (await bob.directory.present()).has_sale("vale", asked)
     assert await two.ask_vale(two.nodes["hills"].key(), name) == [], "nothing is owed before the payment"
     await two.pay(payment, 7)
     two.wait_until_billed(name)

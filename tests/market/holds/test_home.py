@@ -64,7 +64,7 @@ async def test_a_node_puts_nothing_into_a_block_for_a_caller_without_money_at_st
         await fill(ann)
         purse, term, way = ann.wallet.purses()[-1], town.term.number, Exit(party_id="north.ann")
         await ann.withdraw(purse.name, 1)
-        spent, nodes, submitted = ann.wallet.promises(purse.name)[-1].held, await ann.nodes(), []
+        spent, nodes, submitted = ann.wallet.promises(purse.name)[-1].held, await ann.directory.present(), []
         real = AsyncClient.submit
 
         def submit(client, function, *more, **named):
@@ -94,7 +94,7 @@ async def test_a_node_puts_nothing_into_a_block_for_a_caller_without_money_at_st
 async def test_a_node_submits_an_offer_only_if_the_ledger_would_take_it(town, monkeypatch):
     async with town.home("ann") as ann:
         await fill(ann)
-        purse, nodes, submitted = ann.wallet.purses()[-1], await ann.nodes(), []
+        purse, nodes, submitted = ann.wallet.purses()[-1], await ann.directory.present(), []
         real, key, start_s = AsyncClient.submit, ann.wallet.signer(purse), int(ann.now_s()) + 7_200
         times = {"starts_at_s": start_s, "ends_at_s": start_s + 900}
         offer = Offer(purse=purse.name, term=purse.place.term, energy_wh=9, price_nano_per_wh=1, **times)

@@ -11,8 +11,8 @@ from chaincode.escrow.purses import SIGN_S
 from chaincode.escrow.records import OpenSeries, Order, Settle
 from chaincode.escrow.statements import commitment_id, purpose_of
 from market.holds.errors import NodeRefused
-from market.holds.nodes import HoldNodes
 from market.holds.ordering import fill_purses, renew_purse
+from market.holds.present_nodes import PresentNodes
 from network import transactions
 from network.chain.block import Block
 from tests.chaincode.existence.world import spending
@@ -94,7 +94,7 @@ async def test_no_bytes_on_the_ledger_link_a_payment_to_its_home(town):
 
 
 async def test_hold_nodes_do_not_hear_of_orders_under_a_homes_name(town, monkeypatch):
-    monkeypatch.delattr(HoldNodes, "relay")
+    monkeypatch.delattr(PresentNodes, "relay")
     async with town.home("ann") as ann:
         await fill(ann, 1)
 

@@ -20,6 +20,7 @@ from chaincode.accounts.records import Account, Party
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose
 from market.agents.private.desk import PRIVATE, PrivateTradeStore
 from market.holds.nodes import HoldNodes
+from market.holds.present_nodes import PresentNodes
 from market.holds.wallet import Wallet
 from market.households.household import Household
 from market.portal.app import create_app
@@ -64,7 +65,7 @@ class OwnServers:
     """The hold nodes and backbone servers that the markets' services run themselves."""
 
     def __init__(self, markets, endpoint):
-        self._markets, self._endpoint, self._stack = markets, endpoint, AsyncExitStack()
+        self.markets, self._endpoint, self._stack = markets, endpoint, AsyncExitStack()
         self.starts = 0
 
     @staticmethod
@@ -79,10 +80,11 @@ class OwnServers:
         stated = yaml.safe_load(node.read_text()) | {"amounts_nano": [10**9], "record_s": 1}
         node.write_text(yaml.safe_dump(stated))
 
-    async def restart(self):
+    async def restart(self, *, has_seats=True):
+        """Start all servers again. Without `has_seats`, a node may be one that the term does not list."""
         await self.aclose()
         self.starts += 1
-        for market in self._markets:
+        for market in self.markets:
             for task in (hold_node.HOLD_NODES, backbone.BACKBONE):
                 market.tasks.report(task.warning("is starting"))
             tasks = (
@@ -92,12 +94,14 @@ class OwnServers:
             )
             await self._stack.enter_async_context(running(*tasks))
         async with asyncio.timeout(120):
-            while not all(map(self._is_ready, self._markets)):
+            while not all(self._is_ready(each, has_seats) for each in self.markets):
                 await asyncio.sleep(0.1)
 
-    def _is_ready(self, market):
-        is_failing = any(map(market.tasks.is_failing, (hold_node.HOLD_NODES, backbone.BACKBONE)))
-        return not is_failing and len(trading_facts(market.town).servers) == len(self._markets)
+    def _is_ready(self, market, has_seats):
+        is_starting = any(each.sentence == "is starting" for each in market.tasks.checks())
+        tasks = (hold_node.HOLD_NODES, backbone.BACKBONE) if has_seats else (backbone.BACKBONE,)
+        is_failing = is_starting or any(map(market.tasks.is_failing, tasks))
+        return not is_failing and len(trading_facts(market.town).servers) == len(self.markets)
 
     async def aclose(self):
         await self._stack.aclose()
@@ -321,9 +325,9 @@ def kill_at_each_step(monkeypatch):
     watch(HostedHome, "order")
     watch(HostedHome, "receipt")
     watch(HoldNodes, "hold")
-    watch(HoldNodes, "announce")
-    watch(HoldNodes, "declare", lambda _, organisation, __: organisation)
-    watch(HoldNodes, "relay", lambda _, function, *__: function)
+    watch(PresentNodes, "announce")
+    watch(PresentNodes, "declare", lambda _, organisation, __: organisation)
+    watch(PresentNodes, "relay", lambda _, function, *__: function)
     return seen
 
 
