@@ -133,7 +133,7 @@ def restore(
         notes += hold_node.restore_node(town, survivor)
         _resume_records(town, facts)
         if facts.is_solo:
-            notes += asyncio.run(revoke_again(town, old.town))
+            notes += revoke_again(town, old.town)
         else:
             tell("the old machine is locked out, and the ledger is compared with the backup")
             endpoint = replace(endpoint_of(town), clock=clock)
@@ -272,6 +272,11 @@ def _require_gone(town: Town, facts: MarketDescription, old: Town | None) -> Non
             where = f"at {own.addresses[0]}"
     if where:
         raise BackupError(f"the old market still runs {where}; stop it for good, then restore")
+    if facts.is_solo and old is not None and old.settings.ledger.gateways:
+        raise BackupError(
+            f"{old.path}: has moved to a network since this backup, whose ledger would hold all money "
+            "twice; restore a later backup, or remove `gateways` from that folder's market.toml to go back"
+        )
 
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:

@@ -1,5 +1,6 @@
 """Revoke on a restored solo ledger the keys that the old ledger has revoked since the backup."""
 
+import asyncio
 from contextlib import aclosing, closing, suppress
 from typing import NamedTuple
 
@@ -29,7 +30,7 @@ class _Registry(NamedTuple):
     revoked: set[str]
 
 
-async def revoke_again(town: Town, old: Town | None) -> list[str]:
+def revoke_again(town: Town, old: Town | None) -> list[str]:
     """Repeat the revocations of the ledger in the market's last folder, and return notes for the operator.
 
     The market's own members and hosted agents get new keys, so that they go on working.
@@ -42,9 +43,17 @@ async def revoke_again(town: Town, old: Town | None) -> list[str]:
         return ["keys that were revoked since the backup are valid again; ask families to check under Keys"]
     if not (revoked := later.revoked - own.revoked):
         return []
+    owners = {own.clients[each].party_id for each in revoked & own.clients.keys()}
+    # An agent's key that is newer than the backup has no mandate here, so there is nothing to revoke.
+    revoked -= {each for each in revoked - own.clients.keys() if _is_agent(later.clients.get(each))}
+    asyncio.run(_revoke(town, revoked, owners, later))
+    names = ", ".join(sorted(each.partition(".")[2] for each in owners))
+    return [f"keys that were revoked since the backup are revoked again: {names}"] if names else []
+
+
+async def _revoke(town: Town, revoked: set[str], owners: set[str], later: _Registry) -> None:
     with closing(town.records()) as records:
         homes = homes_with_keys(town, records)
-    owners = {own.clients[each].party_id for each in revoked & own.clients.keys()}
     async with running_ledger(town, ReplayClock(0)) as endpoint:  # it stays at its last block's time
         for name in officers_of(town, homes):
             if town.member(name).client_id in revoked:
@@ -56,12 +65,7 @@ async def revoke_again(town: Town, old: Town | None) -> list[str]:
                     revoked -= await _follow_home(town, endpoint, home, revoked, later)
         async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
             for client_id in sorted(revoked):
-                if client_id in own.clients or not _is_agent(later.clients.get(client_id)):
-                    await submit_once(
-                        renewal.registrar, "registry:revoke_client", ClientId(client_id=client_id)
-                    )
-    names = sorted(each.partition(".")[2] for each in owners)
-    return [f"keys that were revoked since the backup are revoked again: {', '.join(names)}"] if names else []
+                await submit_once(renewal.registrar, "registry:revoke_client", ClientId(client_id=client_id))
 
 
 async def _follow_home(
@@ -86,7 +90,7 @@ async def _follow_home(
         if home.is_hosted and hosted_id in ended and has_successor:
             await replace_key(town, endpoint, name)
         for client_id in sorted(ended):
-            with suppress(Refused):  # it is revoked already, or newer than the backup
+            with suppress(Refused):  # it is revoked already
                 await client.submit("registry:revoke_agent", ClientId(client_id=client_id))
     # A home's own key is revoked only if its file was damaged, and nobody else has that key.
     return ended | {member.client_id}

@@ -43,6 +43,7 @@ from market.service.renewal import (
     RenewalResult,
     delegate_members,
     homes_with_keys,
+    is_outdated,
     officers_of,
     require_root,
 )
@@ -223,7 +224,7 @@ async def _give_new_keys(town: Town, renewal: KeyRenewal, name: str, home: House
     if has_left or bound is None:  # the service authorises its agent when it registers the home
         _install_agent(hosted, folder)
         return NewKeys.LEFT if has_left else NewKeys.DONE
-    if not await _give_new_agent(town, renewal.registrar.acting_as(new), home, hosted):
+    if not await _give_new_agent(town, renewal, renewal.registrar.acting_as(new), home, hosted):
         return NewKeys.NO_MANDATE
     return NewKeys.TAKEN_BACK if was_in_browser else NewKeys.DONE
 
@@ -237,7 +238,9 @@ def _note_browser_key(town: Town, folder: Path, bound: str | None) -> bool:
     return note.exists() and note.read_bytes() == _root_of(town)
 
 
-async def _give_new_agent(town: Town, client: AsyncClient, home: Household, hosted: SigningKey) -> bool:
+async def _give_new_agent(
+    town: Town, renewal: KeyRenewal, client: AsyncClient, home: Household, hosted: SigningKey
+) -> bool:
     """Pass the mandate of a home's agent on, and revoke all other agents; tell whether it had a mandate."""
     try:
         old_hosted = town.agent(home.home).key.public_key.spki
@@ -249,6 +252,13 @@ async def _give_new_agent(town: Town, client: AsyncClient, home: Household, host
     old = next(
         (each for each in listed if (each.public_key, each.status) == (old_key, ClientStatus.ACTIVE)), None
     )
+    if old is None and home.is_hosted:
+        # An interrupted restore has passed the mandate to a key that is lost. No thief has the new CA.
+        active = (each for each in listed if each.status is ClientStatus.ACTIVE)
+        passed_on = [
+            each for each in active if not await is_outdated(town, renewal.registrar, each.authorised_by)
+        ]
+        old = passed_on[0] if len(passed_on) == 1 else None
     for other in (each for each in listed if each is not old):  # first, as a thief may have filled the list
         await client.submit("registry:revoke_agent", ClientId(client_id=other.client_id))
     if old is not None and old.mandate is not None:

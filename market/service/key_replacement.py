@@ -96,7 +96,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
                 if not home.is_hosted:
                     records.change_household(name, own_agent="")
                 log_new_key(records, "agent", replaced.old_id, replaced.new_id, home=name)
-    shutil.rmtree(town.keys / name / NEXT)
+    _discard(town.keys / name / NEXT)
     return replaced
 
 
@@ -188,8 +188,7 @@ async def _of_damaged_home(
         await bring_agents(renewal.registrar.acting_as(new), former)
     _install(new, staged.parent)
     log_new_key(records, "certificate", former, new.client_id, home=name)
-    # Rename first, so that a crash cannot leave a half-deleted folder in use.
-    shutil.rmtree(staged.rename(_draft(staged)))
+    _discard(staged)
 
 
 async def _is_kept_here(renewal: KeyRenewal, folder: Path, bound: str) -> bool:
@@ -296,6 +295,11 @@ def _draft(staged: Path) -> Path:
     shutil.rmtree(draft, ignore_errors=True)
     files.make_folder(draft)
     return draft
+
+
+def _discard(staged: Path) -> None:
+    """Delete a new key's folder. It is renamed first, so that a crash cannot leave half of it in use."""
+    shutil.rmtree(staged.rename(_draft(staged)))
 
 
 def _keep(draft: Path) -> None:

@@ -398,7 +398,7 @@ async def finish_return(town: Town, registrar: AsyncClient, home: Household) -> 
         return
     old = await _read(town, registrar, keys.client(former.client_id), Client)
     binding = Binding(party_id=party_id, client_id=new.client_id)
-    if await _is_outdated(town, registrar, former.client_id):  # the CA was replaced while the home was away
+    if await is_outdated(town, registrar, former.client_id):  # the CA was replaced while the home was away
         await submit_once(registrar, "registry:replace_client", binding)
         await bring_agents(registrar.acting_as(new), former.client_id, own=agent, keeps_others=False)
         return
@@ -410,7 +410,7 @@ async def finish_return(town: Town, registrar: AsyncClient, home: Household) -> 
         await bring_agents(registrar.acting_as(new), old.client_id, own=agent)
 
 
-async def _is_outdated(town: Town, registrar: AsyncClient, client_id: str) -> bool:
+async def is_outdated(town: Town, registrar: AsyncClient, client_id: str) -> bool:
     """Tell whether a home's former certificate dates from before a vote replaced the organisation's CA."""
     name = town.settings.organisation
     replaced = await _read(town, registrar, keys.replacement(name), Replacement)
@@ -493,7 +493,7 @@ async def _require_unreplaced(town: Town, endpoint: Endpoint, authority: Authori
     async with aclosing(KeyRenewal(town, endpoint, authority, stores_authority=False)) as renewal:
         await renewal.follow_authority()
         await _wait_until_provable(renewal.registrar)
-        if await _is_outdated(town, renewal.registrar, town.member("utility").client_id):
+        if await is_outdated(town, renewal.registrar, town.member("utility").client_id):
             raise RenewalRefused(
                 "the members have replaced the organisation's CA, and renewing would make the old keys valid "
                 "again; use `wattloom market recertify`"

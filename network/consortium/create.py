@@ -80,11 +80,13 @@ def create_network(
     tell: Progress = lambda _: None,
     now_ns: int | None = None,
     rules_version: int = NEWEST_RULES,
+    complete: Callable[[NetworkFolder], None] = lambda _: None,
 ) -> NetworkFolder:
     """Make the folder of a new network.
 
     An organisation of `predecessor` keeps its CA. It gets a folder only if the CA's key is at hand.
-    `plugins` are the members' own contracts that it begins with, by name and version.
+    `plugins` are the members' own contracts that it begins with, by name and version. `complete` does the
+    caller's further steps before the folder gets its name, so that no interruption can skip them.
 
     Raises
     ------
@@ -107,6 +109,7 @@ def create_network(
             rules_version=rules_version,
         )
         _write(spec, NetworkFolder(scratch), final, _Made(authorities, keys, genesis), start_s=start_s)
+        complete(NetworkFolder(scratch))
     return final
 
 

@@ -132,13 +132,17 @@ def network_from_solo(
         organisations=frozenset(solo.organisations),
         authorities={authority.organisation: authority for authority in authorities},
     )
+
+    def complete(made: NetworkFolder) -> None:
+        if solo.payloads is not None:
+            _hand_out_payloads(solo.payloads, solo.entries, made)
+        if solo.folder is not None:
+            write_note(solo.folder, made.genesis().hash, height=solo.height)
+
     network = create_network(
-        wanted, path, predecessor=predecessor, tell=tell, rules_version=solo.rules_version
+        wanted, path, predecessor=predecessor, tell=tell, rules_version=solo.rules_version, complete=complete
     )
-    if solo.folder is not None:
-        write_note(solo.folder, network.genesis().hash, height=solo.height)
     if solo.payloads is not None and solo.payloads.ids():
-        _hand_out_payloads(solo.payloads, solo.entries, network)
         tell(
             f"private data is now on its readers' nodes: delete {solo.payloads.path}, where nothing erases it"
         )

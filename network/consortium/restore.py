@@ -9,7 +9,6 @@ it in.
 
 import shutil
 import tarfile
-import tempfile
 import time
 import zlib
 from collections.abc import Iterable, Sequence
@@ -50,6 +49,7 @@ from network.consortium.new_node import NOTHING_SIGNED
 from network.consortium.processes import process_of
 from network.private.files import FOLDER as PAYLOADS_FOLDER
 from network.private.files import PayloadFiles
+from wattloom.scratch import scratch_in
 
 COMMITS_LOOKED_AT = 100
 """How many of the newest commits are searched for the validator's own votes."""
@@ -222,8 +222,9 @@ def restore(
             manifest = read_manifest(archive, backup)
             node = NodeFolder(network.nodes_path / manifest.node)
             _check_place(network, node, manifest)
-            with tempfile.TemporaryDirectory(prefix=".restored-", dir=network.path) as scratch:
-                made = NodeFolder(Path(scratch) / manifest.node)
+            _settle_swap(network, node)
+            with scratch_in(network.path / f".restored-{node.name}") as scratch:
+                made = NodeFolder(scratch / manifest.node)
                 _unpack(archive, made, manifest)
                 NODE_FOLDER.write(made.path)
                 _take_keys(made, node, manifest)
@@ -311,16 +312,37 @@ def to_renew_key(node: NodeFolder) -> ReinstateValidator:
 
 def _swap(network: NetworkFolder, node: NodeFolder, made: NodeFolder) -> None:
     """Put the restored folder in place, and move the private data out of the old one, which nobody erases."""
-    old = NodeFolder(network.path / REPLACED / f"{node.name}-{time.time_ns()}")
     payloads = PayloadFiles(node.payloads_path)
-    payload_ids = payloads.ids()
-    for payload_id in payload_ids:
+    for payload_id in payloads.ids():
         payloads.copy_to(PayloadFiles(made.payloads_path), payload_id)
-    if node.path.exists():
-        old.path.parent.mkdir(mode=0o700, exist_ok=True)
-        node.path.rename(old.path)
-        files.sync_folder(old.path.parent)
-    made.path.rename(node.path)
-    files.sync_folder(network.nodes_path)
-    for payload_id in payload_ids:
-        PayloadFiles(old.payloads_path).erase(payload_id)
+    try:
+        if node.path.exists():
+            aside = _set_aside(network, node).path
+            aside.parent.mkdir(mode=0o700, exist_ok=True)
+            node.path.rename(aside)
+            files.sync_folder(aside.parent)
+        made.path.rename(node.path)
+        files.sync_folder(network.nodes_path)
+    finally:
+        _settle_swap(network, node)
+
+
+def _settle_swap(network: NetworkFolder, node: NodeFolder) -> None:
+    """Finish a swap whose restored folder is in place, and undo any other.
+
+    Otherwise a restore after an interrupted one would miss the old folder's keys and newer signing state.
+    """
+    old = _set_aside(network, node)
+    if not old.path.exists():
+        return
+    if not node.path.exists():
+        old.path.rename(node.path)
+        return
+    payloads = PayloadFiles(old.payloads_path)
+    for payload_id in payloads.ids():
+        payloads.erase(payload_id)
+    old.path.rename(old.path.with_name(f"{node.name}-{time.time_ns()}"))
+
+
+def _set_aside(network: NetworkFolder, node: NodeFolder) -> NodeFolder:
+    return NodeFolder(network.path / REPLACED / f"{node.name}.unfinished")

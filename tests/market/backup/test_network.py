@@ -61,6 +61,7 @@ async def test_a_restore_names_the_keys_that_were_replaced_after_the_backup(tmp_
         await clock.drive(engine)
         async with connected(old, clock):
             file = back_up(old, tmp_path).file
+        stolen = old.member("utility").public_key.spki
         for name in ("ann", "utility"):
             await replace_key(old, endpoint_at(old, clock), name)
         options = RestoreOptions(last_invoice=0)
@@ -68,6 +69,7 @@ async def test_a_restore_names_the_keys_that_were_replaced_after_the_backup(tmp_
         assert (restored.missed.replaced_officers, restored.missed.other_agents) == (["utility"], ["ann"])
 
         new = Town(tmp_path / "new")
+        assert new.member("utility").public_key.spki not in (stolen, old.member("utility").public_key.spki)
         await renew_keys(new, endpoint_at(new, clock), take_back=["ann"])
         replaced = await replace_key(new, endpoint_at(new, clock), "ann")
         async with connected(new, clock) as market:

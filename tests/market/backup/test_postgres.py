@@ -1,10 +1,12 @@
 """The real service on the real PostgreSQL is backed up while it runs, and restored on either kind."""
 
+import shutil
 import sqlite3
 import threading
 import time
 from contextlib import closing
 from datetime import date
+from unittest.mock import patch
 
 import psycopg
 import pytest
@@ -124,3 +126,26 @@ def test_records_on_a_standby_are_not_taken_for_writable(postgres):
     standby = f"{url}?options=-c%20default_transaction_read_only%3Don"
     with closing(Records(standby)) as records, pytest.raises(InternalError, match="read-only"):
         records.require_writable()
+
+
+def test_a_restore_replaces_only_the_databases_that_its_interrupted_run_has_filled(lost, postgres, tmp_path):
+    urls = {name: postgres.new_database() for name in NAMES}
+    with (
+        patch("market.backup.restoring.note_restore", side_effect=KeyboardInterrupt),
+        pytest.raises(KeyboardInterrupt),
+    ):
+        restored(lost.after, tmp_path / "town", databases=urls)
+    with pytest.raises(DatabaseUnusable, match="is not empty"):
+        restored(lost.after, tmp_path / "other", databases=urls)
+    town, _ = restored(lost.after, tmp_path / "town", databases=urls)
+    with closing(town.records()) as records:
+        assert len(records.households()) == 2
+    shutil.rmtree(town.path)
+    with pytest.raises(DatabaseUnusable, match="is not empty"):
+        restored(lost.after, tmp_path / "town", databases=urls)
+
+
+def test_a_server_that_is_gone_is_answered_with_the_options_that_help(lost, tmp_path):
+    gone = f"postgresql://wattloom@{free_address()}/records"
+    with pytest.raises(DatabaseUnusable, match=r"start its server, or .*--records.*--sqlite"):
+        restored(lost.after, tmp_path / "town", databases={"records": gone})

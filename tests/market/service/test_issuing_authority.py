@@ -315,9 +315,10 @@ async def test_a_backup_from_before_the_replacement_is_restored_with_the_new_roo
             new = await replace_root(market, root)
         with pytest.raises(RenewalRefused, match="--authority"):
             await asyncio.to_thread(restore, file, tmp_path / "new", RestoreOptions(), clock=clock.seconds)
-        await asyncio.to_thread(
-            restore, file, tmp_path / "new", RestoreOptions(root=new), clock=clock.seconds
-        )
+        for folder in ("interrupted", "new"):  # the keys of the first attempt are lost
+            await asyncio.to_thread(
+                restore, file, tmp_path / folder, RestoreOptions(root=new), clock=clock.seconds
+            )
         restored = Town(tmp_path / "new")
         async with connected(restored, clock) as market:
             await as_agent(market, "ann", restored.agent("ann").key)

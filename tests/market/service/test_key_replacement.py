@@ -21,6 +21,7 @@ from tests.market.service.support import MANDATE, as_agent, authorise
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
 from tests.market.storage.support import endpoint_of
 from tests.releases.shell import ask, attempt, run
+from tests.support.kills import copies_after_each_step, put_back
 from wattloom.file_locks import lock_file
 
 pytestmark = pytest.mark.long
@@ -217,3 +218,20 @@ def test_the_command_waits_for_a_stopped_service_and_is_logged(tmp_path):
     assert told == {"name": "bank", "old_id": old_id, "new_id": town.member("bank").client_id}
     [entry] = ask("market changes", town.path)["changes"]
     assert entry["fields"] == [{"column": "bank", "before": old_id, "after": told["new_id"]}]
+
+
+@pytest.mark.parametrize("name", ["utility", "ann"])
+async def test_a_replacement_that_is_killed_after_any_step_is_finished_by_the_next(tmp_path, name):
+    town = make_town(tmp_path / "town")
+    load = town.agent if name == "ann" else town.member
+    async with opened(town) as market:
+        stolen = load(name)
+        with copies_after_each_step(town.keys / name) as copies:
+            await replace_key(town, endpoint_of(market), name)
+        staged = [each for each in copies if (each / "next").exists()]
+        assert len(staged) > 1
+        for copy in staged:
+            put_back(copy, town.keys / name)
+            await replace_key(town, endpoint_of(market), name)
+            assert await is_taken(market, load(name))
+            assert not await is_taken(market, stolen)

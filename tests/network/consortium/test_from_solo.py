@@ -1,4 +1,5 @@
 import fcntl
+from unittest.mock import patch
 
 import pytest
 
@@ -199,3 +200,12 @@ def test_a_damaged_state_is_not_carried_over(community, tmp_path):
         batch.put("state", key, value + b" ")
     with pytest.raises(StateCorrupt):
         read_solo(folder)
+
+
+def test_no_network_appears_before_the_old_ledger_has_its_note(solo, tmp_path):
+    with (
+        patch("network.consortium.from_solo.write_note", side_effect=KeyboardInterrupt),
+        pytest.raises(KeyboardInterrupt),
+    ):
+        network_from_solo(solo, tmp_path / "network")
+    assert not (tmp_path / "network").exists()

@@ -14,6 +14,7 @@ from network.consortium.errors import FolderError, RestoreRefused
 from network.consortium.layout import NodeKind, read_signing_state
 from network.consortium.restore import HEIGHTS_ABSTAINED, REPLACED, last_vote, newest_height, restore
 from tests.network.consortium.conftest import until
+from tests.support.kills import copies_after_each_step, put_back
 from wattloom.ports import free_ports
 
 
@@ -310,3 +311,16 @@ def test_a_node_that_does_not_answer_cannot_tell_what_was_signed(running, still)
     finally:
         other.write_settings(settings)
         lost.rename(node.path)
+
+
+def test_a_restore_that_is_killed_after_any_step_still_knows_the_newer_signing_state(network, node, backup):
+    sign(node, 20)
+    with copies_after_each_step(network.path) as copies:
+        restore(network, backup, keep_signing_state=True)
+    assert any(not (copy / node.path.relative_to(network.path)).exists() for copy in copies)
+    for copy in copies:
+        put_back(copy, network.path)
+        with pytest.raises(RestoreRefused, match="has signed"):
+            restore(network, backup)
+        assert height_of(restore(network, backup, keep_signing_state=True)) == 20
+        assert not list(network.path.glob(".restored-*"))
