@@ -17,6 +17,7 @@ from market.billing.bank.account import balance_of
 from market.billing.bank.account_terms import ACCOUNTS
 from market.billing.bank.items import Receivables
 from market.billing.bank.payout_limit import REGISTER
+from market.billing.bank.planning import read_invoices
 from market.billing.bank.waiting import WAITING, doubt_waiting, read_waiting
 from market.billing.invoicing import numbering
 from market.billing.invoicing.documents import read_issued
@@ -149,7 +150,12 @@ def resume(
     unbanked = range(numbering.last_banked(folder) + 1, known + 1 if lost or gap.months_in_doubt else 0)
     # Even if no invoice run was due, a clerk's charge or credit can go into a bank file on any morning.
     held = range(numbering.last_banked(folder) + 1, 0 if unbanked else known + 1)
-    doubt_waiting(folder, also=set(held))
+    payouts = [
+        each.number
+        for each in read_invoices(folder, numbering.issued_numbers(folder) & set(unbanked))
+        if sepa.can_pay_out(each)
+    ]
+    doubt_waiting(folder, also=set(held), unbanked=payouts)
     credits_cents = _credits_cents(folder) if lost else {}
     still_last = () if lost else gap.last_printed or ()
     resumed = Gap(

@@ -166,6 +166,7 @@ class Claim:
     across_cents : the part of the set-off that is with other cases
     from_kept_cents : the part of the set-off that a credit note has left in the home's account on the ledger
     rests_on_mark : the clerk has marked an invoice of its case as paid, which no bank has confirmed
+    known_until : if a lost machine may have ordered its payment, the last document at the time of the restore
     """
 
     head: InvoiceHead
@@ -186,6 +187,11 @@ class Claim:
     from_kept_cents: int = 0
     written_off_cents: int = 0
     rests_on_mark: bool = False
+    known_until: int | None = None
+
+    def is_held_against(self, other: "Claim") -> bool:
+        """Tell whether a restore holds this invoice's payment, and the other document is newer than that."""
+        return self.known_until is not None and other.head.number > self.known_until
 
     @property
     def paid_cents(self) -> int:

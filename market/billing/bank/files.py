@@ -23,7 +23,7 @@ from market.billing.bank.pain import Instruction, draw_file
 from market.billing.bank.payout_limit import PayoutLimit, store_bank_file
 from market.billing.bank.planning import Checker, make_plan, read_invoices, unbanked
 from market.billing.bank.reserves import reserve_for_books
-from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
+from market.billing.bank.waiting import read_waiting, write_waiting
 from market.billing.customers import Customers, MarketCustomers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import (
@@ -31,6 +31,7 @@ from market.billing.invoicing.numbering import (
     INVOICES_FOLDER,
     issued_numbers,
     last_banked,
+    last_number,
     read_gap,
     state_format,
     write_gap,
@@ -102,13 +103,12 @@ async def write_bank_files(
     before = read_waiting(folder)
     update_owed(folder, before.numbers - waiting, waiting)
     set_off = (before.set_off - {each.number for each in invoices}) | plan.resting
-    in_doubt, released = before.in_doubt & (waiting | set_off), before.released & waiting
-    write_waiting(
-        folder,
-        WaitingList(
-            numbers=waiting, uncovered=uncovered, in_doubt=in_doubt, released=released, set_off=set_off
-        ),
+    after = replace(
+        before, numbers=waiting, uncovered=uncovered, released=before.released & waiting, set_off=set_off
     )
+    after = after.without_doubts(before.in_doubt - waiting - set_off)
+    # Release 0.11.0 has held payments without noting the last document.
+    write_waiting(folder, after.with_doubts(after.in_doubt, last_number(folder)))
     if new:
         written.append(_write_owed(folder, f"{new[0].number}-{new[-1].number}", new, waiting))
     if plan.set_off:

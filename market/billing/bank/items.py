@@ -20,6 +20,7 @@ from market.billing.bank.journal import Decision, Journal, Movement, Received, r
 from market.billing.bank.order_lookup import orders_since
 from market.billing.bank.orders import Order, read_orders
 from market.billing.bank.set_off import set_off
+from market.billing.bank.waiting import read_waiting
 from market.billing.bills.key import damaged_invoice
 from market.billing.index import IN_LIST, Index, ask_index
 from market.billing.invoicing.home_documents import numbers_of
@@ -72,6 +73,7 @@ class Receivables:
         INVOICES_FOLDER.require(folder)
         self.folder = folder
         self.terms = terms or read_terms(folder)
+        self._known_until = read_waiting(folder).known_until or {}
         if contents is None:
             contents = (
                 _read_all(folder) if home is None else _read_homes(folder, self.terms.homes_with(home), new)
@@ -91,7 +93,10 @@ class Receivables:
     def follow(self, journal: Journal) -> None:
         """Rebuild the claims from a journal, which may include unwritten steps."""
         self.journal = journal
-        self.claims = {number: Claim(head) for number, head in self.heads.items()}
+        self.claims = {
+            number: Claim(head, known_until=self._known_until.get(str(number)))
+            for number, head in self.heads.items()
+        }
         for order in self.orders.values():
             self.claims[order.number].orders.append(order)
         for day, event in journal.events():

@@ -67,13 +67,16 @@ async def reserve_for_run(
 
 
 def _credits(books: Receivables) -> Iterator[Reservation]:
-    """Yield reservations for credits still on the ledger that are, or may be, set off against a debt."""
+    """Yield reservations for credits still on the ledger that are, or may be, set off against a debt.
+
+    So are those that a restore holds, which must not be paid back as a deposit meanwhile.
+    """
     waiting = waiting_numbers(books.folder)
     done = last_banked(books.folder)
     for number, claim in books.claims.items():
         head, nano = claim.head, -claim.head.payment.ledger_nano
         may_pay = claim.set_off_cents or head.corrects or books.terms.set_off_until is None
-        if nano > 0 and may_pay and (number in waiting or number > done):
+        if nano > 0 and (may_pay or claim.known_until is not None) and (number in waiting or number > done):
             yield Reservation(
                 party_id=head.party_id, amount_nano=nano, reference=f"invoice-{number}", for_s=CREDIT_LAPSE_S
             )

@@ -104,7 +104,9 @@ def _within(case: Case, kept_cents: int) -> int:
 
 def _across(claims: Sequence[Claim]) -> None:
     """Set the remaining credits off across cases, against debts that are not being collected."""
-    _pair(_not_in_files(claims), _credits(claim for claim in claims if not claim.rests_on_mark))
+    _pair(
+        _not_in_files(claims), _credits(claim for claim in claims if not claim.rests_on_mark), is_across=True
+    )
 
 
 def _not_in_files(claims: Sequence[Claim]) -> list[tuple[Claim, int]]:
@@ -115,17 +117,32 @@ def _credits(claims: Iterable[Claim]) -> list[tuple[Claim, int]]:
     return [(claim, -claim.open_cents) for claim in claims]
 
 
-def _pair(debts: Sequence[tuple[Claim, int]], creditors: Sequence[tuple[Claim, int]]) -> None:
+def _pair(
+    debts: Sequence[tuple[Claim, int]], creditors: Sequence[tuple[Claim, int]], *, is_across: bool = False
+) -> None:
     """Set credits off against debts, the oldest first.
 
     Documents whose first bank order was reduced by a set-off come before all others, so that this set-off
     stays in place.
+
+    A lost machine may have made the payments that a restore holds. So such a credit pays no later debt, and
+    such a debt counts as being collected, which only the credits of its own case may pay.
     """
     debts = sorted(debts, key=lambda each: not each[0].is_ordered_in_part)
     creditors = sorted(creditors, key=lambda each: not each[0].is_ordered_in_part)
-    free = [max(cents, 0) for _, cents in creditors]
-    cents = min(sum(free), sum(max(owed, 0) for _, owed in debts))
-    for (each, _), share in zip(debts, _shares(cents, (owed for _, owed in debts)), strict=True):
-        each.set_off_cents += share
-    for (each, _), share in zip(creditors, _shares(cents, free), strict=True):
-        each.set_off_cents -= share
+    owed = {claim.head.number: cents for claim, cents in debts if cents > 0}
+    for credit, free_cents in creditors:
+        if free_cents <= 0:
+            continue
+        payable = [
+            debt
+            for debt, cents in debts
+            if cents > 0
+            and not credit.is_held_against(debt)
+            and not (is_across and debt.is_held_against(credit))
+        ]
+        limits = [owed[debt.head.number] for debt in payable]
+        for debt, share in zip(payable, _shares(free_cents, limits), strict=True):
+            owed[debt.head.number] -= share
+            debt.set_off_cents += share
+            credit.set_off_cents -= share

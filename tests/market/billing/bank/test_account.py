@@ -14,7 +14,7 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.orders import read_orders
 from market.billing.bank.planning import preview
 from market.billing.bank.renewing import list_files
-from market.billing.bank.waiting import doubt_waiting
+from market.billing.bank.waiting import doubt_waiting, read_waiting
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.corrections import whole_of
 from market.billing.invoicing.issued import Special
@@ -261,6 +261,34 @@ async def test_after_a_restore_a_credit_note_that_was_set_off_needs_the_clerks_w
     bank_files.release(office.town, [6])
     await add()
     assert ordered(office) == {"invoice-6": -1_300}
+
+
+@pytest.mark.parametrize("corrects", [1, None], ids=["a correction", "another invoice"])
+async def test_a_refund_that_a_restore_holds_pays_no_later_debt(office, add, corrects):
+    await add(("ann", -1_300, -1_000, 1))
+    doubt_waiting(office.folder)
+    await office.book(collected())
+    await add()
+    await add(("ann", 2_600, 2_000, corrects))
+    assert ordered(office) == {"invoice-7": 2_600}
+    assert (office.item(6).open_cents, read_waiting(office.folder).in_doubt) == (-1_300, {6})
+    with pytest.raises(BillingError, match="waits for its first bank file"):
+        await office.desk().order([6], is_debit=False, anyway=True, write=True)
+
+    doubt_waiting(office.folder)  # a second restore
+    assert office.item(6).open_cents == -1_300
+    bank_files.release(office.town, [6])
+    assert not read_waiting(office.folder).known_until
+
+
+async def test_a_debit_that_a_restore_holds_takes_no_later_credit_of_another_case(office, add, sample):
+    await office.book(collected())
+    office.bill("ann", 2_000)
+    issue(office.folder, sample, 6, "ann", 2_600, 2_000)
+    doubt_waiting(office.folder, also={6})
+    await add(("ann", -1_300, -1_000, 1))
+    assert ordered(office) == {"invoice-7": -1_300}
+    assert office.item(6).open_cents == 2_600
 
 
 async def test_a_refund_in_a_bank_file_counts_although_the_debit_comes_back_before_it_shows(office, add):
