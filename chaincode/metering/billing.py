@@ -42,6 +42,7 @@ class HomeEnergy(NamedTuple):
     prepaid : the part of its trades that is with its own utility; empty for none
     private_nano : what purses have paid for `private_wh`; empty: the price between neighbours stands in
     gain_cap : that of the period, by `metering:read_gain_cap`; None if it has none
+    refund_nano : what its utility refunds of private purchases after a move; empty for none
     """
 
     party_id: str
@@ -52,6 +53,7 @@ class HomeEnergy(NamedTuple):
     prepaid: Sequence[Prepaid] = ()
     private_nano: Sequence[int] = ()
     gain_cap: GainCap | None = None
+    refund_nano: Sequence[int] = ()
 
     @classmethod
     def of(cls, party_id: str, metered_wh: Sequence[int], trades: Trades) -> "HomeEnergy":
@@ -225,7 +227,8 @@ def _home_slots(home: HomeEnergy, prices: Sequence[Prices], part: int = 0) -> It
     if any(home.private_wh) or any(home.private_nano):
         private = list(map(Trade, _private(home), purses_nano(home, prices)))
     official = repeat(None, slots) if home.official_nano_kwh is None else home.official_nano_kwh
-    rows = home.metered_wh, home.with_neighbours(), private, repeat(part, slots), official
+    refunds = home.refund_nano or repeat(0, slots)
+    rows = home.metered_wh, home.with_neighbours(), private, repeat(part, slots), official, refunds
     return map(HomeSlot._make, zip(*rows, strict=True))
 
 

@@ -37,6 +37,7 @@ class HomeSlot(NamedTuple):
     private : its private trades, which purses have paid for
     part : its fixed part in the sharing key
     official_nano_kwh : its share according to the grid operator, where that settles
+    refund_nano : what its utility refunds of private purchases, because a move has taken the day away
     """
 
     metered_wh: int
@@ -44,6 +45,7 @@ class HomeSlot(NamedTuple):
     private: Trade = NO_TRADE
     part: int = 0
     official_nano_kwh: int | None = None
+    refund_nano: int = 0
 
     @property
     def agreed_wh(self) -> int:

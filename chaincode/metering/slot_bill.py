@@ -48,6 +48,7 @@ class SlotBill(NamedTuple):
     purses_nano : what purses have paid for its private trades, so that the bill does not ask for it
     returned_nano : reverses the part of that payment which was not delivered
     cut_gain_nano, cut_refund_nano : what a cap on gains takes from the gain, and from that reversal
+    refund_nano : what the utility gives back all the same, after a move
     """
 
     tariff_nano: int
@@ -60,6 +61,7 @@ class SlotBill(NamedTuple):
     returned_nano: int = 0
     cut_gain_nano: int = 0
     cut_refund_nano: int = 0
+    refund_nano: int = 0
 
     @property
     def delivered_nano_kwh(self) -> int:
@@ -79,7 +81,7 @@ class SlotBill(NamedTuple):
     @property
     def charge_nano(self) -> int:
         """What trades that were not delivered cost the home."""
-        return self.pooled.charge_nano + self.unpooled.charge_nano + self.cut_refund_nano
+        return self.pooled.charge_nano + self.unpooled.charge_nano + self.cut_refund_nano - self.refund_nano
 
     @property
     def total_nano(self) -> int:
@@ -151,6 +153,7 @@ def itemise(home: HomeSlot, terms: SlotTerms, cap: GainCap | None = None) -> Slo
         shared_nano_kwh=shared_nano_kwh + joint.energy_nano_kwh,
         joint_nano_kwh=joint.energy_nano_kwh,
         rebate_nano=bill.rebate_nano + joint.rebate_nano,
+        refund_nano=home.refund_nano,
     )
 
 

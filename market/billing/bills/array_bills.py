@@ -128,7 +128,10 @@ def stack_homes(period: Period, homes: Sequence[HomeEnergy], prices: Sequence[Pr
     official = None
     if any(home.official_nano_kwh is not None for home in homes):
         official = _rows([home.official_nano_kwh or nothing for home in homes])
-    return HomeSlot(_rows([home.metered_wh for home in homes]), firm, private, parts, official)
+    refunds = 0
+    if any(home.refund_nano for home in homes):
+        refunds = _rows([home.refund_nano or nothing for home in homes])
+    return HomeSlot(_rows([home.metered_wh for home in homes]), firm, private, parts, official, refunds)
 
 
 def _rows(rows: Sequence[Sequence[int]]) -> Operand:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.api.versions import HOMES_READ_OWN_SUMS, SUMS_WITHIN_TRADES
-from chaincode.metering.billing import leave_out
+from chaincode.metering.billing import Billing, leave_out
 from chaincode.metering.errors import AmountTooLarge
 from chaincode.metering.records import (
     MAX_COPIES,
@@ -28,6 +28,7 @@ from chaincode.metering.records import (
 from market.billing.bills.array_bills import amounts_of
 from market.billing.bills.billed import read_trades
 from market.billing.bills.key import BillingError
+from market.billing.bills.move_refunds import MoveRefunds
 from market.billing.bills.older_sums import EarlierBills, OlderSums, choose_older_sums
 from market.billing.bills.statement import Statement, compute_sums, read_gain_cap
 from market.endpoint import LedgerClient
@@ -82,6 +83,7 @@ async def settle(
     too_large: Callable[[str], None] | None = None,
     rules_version: int = 1,
     earlier: EarlierBills | None = None,
+    refunds: MoveRefunds | None = None,
 ) -> dict[str, int]:
     """Bill a period's homes, or correct their bills, and return each home's amount in nano.
 
@@ -98,6 +100,8 @@ async def settle(
 
     With the `earlier` bills, some homes may stay with older sums; see `older_sums`. Their statements then
     name the new sums, and the amounts that are returned follow the new sums too.
+
+    `refunds` are added to the statements, which `keep` must store.
 
     Raises
     ------
@@ -118,6 +122,10 @@ async def settle(
         energy = [energy[row] for row in rows]
     if cap := await read_gain_cap(client, ref):
         energy = [home._replace(gain_cap=cap) for home in energy]
+    if refunds is not None and keep is not None and period.by_meter:
+        statements = await asyncio.to_thread(refunds.added_to, statements, energy, Billing(period, sums))
+        keep([each for each in statements if each.refund_nano])
+        energy = [each.energy(trades[each.party_id])._replace(gain_cap=cap) for each in statements]
     amounts_nano, is_cut = await asyncio.to_thread(amounts_of, period, sums, energy)
     older: list[OlderSums] = []
     if earlier is not None and sums_version is None and rules_version >= HOMES_READ_OWN_SUMS:

@@ -62,6 +62,7 @@ class Statement(Record, frozen=True, kw_only=True):
     final_sums : the version of the sums by which the invoice is computed, if the bill names an older one
     outside : set if the home stays outside the market. The ledger then bills none of its energy, and the
         invoice bills all of it
+    refund_nano : what the utility refunds of private purchases, on a day that a move has taken from the home
     """
 
     party_id: PartyId
@@ -77,6 +78,7 @@ class Statement(Record, frozen=True, kw_only=True):
     netted_wh: int | UnsetType = UNSET
     final_sums: int | UnsetType = UNSET
     outside: bool | UnsetType = UNSET
+    refund_nano: Int64Array | UnsetType = UNSET
 
     def with_two_way(self, two_way_wh: Sequence[int], *, is_billed: bool) -> "Statement":
         """Add the energy that both registers counted in each slot, as billed or as netted."""
@@ -137,6 +139,7 @@ class Statement(Record, frozen=True, kw_only=True):
         digest = reading_digest(numbers, self.salt)
         # Hashed in a second step, so that the row cannot pass for one of prices.
         digest = reading_digest(self.two_way_wh, digest) if self.two_way_wh else digest
+        digest = reading_digest([-2, *self.refund_nano], digest) if self.refund_nano else digest
         return reading_digest([-1], digest) if self.outside else digest  # no register has negative energy
 
     def sums_to_invoice(self, bill: HomeBill) -> int:
@@ -146,7 +149,9 @@ class Statement(Record, frozen=True, kw_only=True):
     def fits(self, period: Period) -> bool:
         """Tell whether it has one number for each slot of its period."""
         rows = [self.metered_wh]
-        rows += [row for row in (self.private_wh, self.private_nano, self.two_way_wh) if row]
+        rows += [
+            row for row in (self.private_wh, self.private_nano, self.two_way_wh, self.refund_nano) if row
+        ]
         if self.official_nano_kwh is not None:
             rows.append(self.official_nano_kwh)
         return {len(row) for row in rows} == {period.slots}
@@ -158,6 +163,7 @@ class Statement(Record, frozen=True, kw_only=True):
             private_nano=self.private_nano.values if self.private_nano else (),
             official_nano_kwh=None if self.official_nano_kwh is None else self.official_nano_kwh.values,
             gain_cap=self.gain_cap or None,
+            refund_nano=self.refund_nano.values if self.refund_nano else (),
         )
 
 

@@ -13,11 +13,13 @@ from msgspec.structs import replace
 from chaincode.api import Int64Array
 from chaincode.api.records import split_party
 from chaincode.api.versions import MEASURED_READINGS_WITHDRAWABLE
+from chaincode.governance.messages import Parameters
 from chaincode.metering.errors import Archived
 from chaincode.metering.records import HomeBill, PageOfPeriod, Period, PeriodRef, Vouched
 from chaincode.metering.records import Quality as Vouching
 from market.billing.bills.billed import read_trades, read_trades_of
 from market.billing.bills.inputs import paid_per_slot, per_slot
+from market.billing.bills.move_refunds import MoveRefunds
 from market.billing.bills.older_sums import EarlierBills
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import commit, withdraw
@@ -32,7 +34,7 @@ from market.service.duties.billed_peaks import save_billed_peaks
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late, reopen
 from market.service.duties.opening import AHEAD
-from market.service.duties.private_trades import absent_sellers, delivered_in, trades_of_day, with_lost_trades
+from market.service.duties.private_trades import absent_traders, delivered_in, trades_of_day, with_lost_trades
 from market.service.duties.registration import admit_late
 from market.service.duties.signed_days import commit_signed
 from market.service.duties.spot_prices import PricesAwaited
@@ -113,7 +115,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     statements = await asyncio.to_thread(_build_statements, market, day, period, homes, earlier, counted)
     statements = await _mark_outside(market, period, homes, earlier, statements)
     measured = await _commit_readings(market, homes, statements)
-    amounts, too_large = await _settle_bills(market, homes, statements, sums_version, earlier)
+    amounts, too_large = await _settle_bills(market, homes, statements, sums_version, earlier, counted)
     await save_billed_peaks(market, day, statements)
     awaits_estimate = day in (market.due_estimates or ())
     if not (lacking or too_large or awaits_estimate):
@@ -310,10 +312,16 @@ async def _settle_bills(
     statements: Sequence[Statement],
     sums_version: int | None,
     earlier: EarlierBills,
+    private: Sequence[PrivateTrade],
 ) -> tuple[dict[str, int], list[str]]:
     """Settle on the ledger; return the amounts in nano, and the party ids whose bills are too large."""
     large: list[str] = []
     keep = market.records.put_statements
+    absent = set(map(market.town.party, homes.absent))
+    refunds = None
+    if any(each.party_id in absent for each in private):
+        rules = await market.utility.evaluate("governance:read_parameters", None, Parameters)
+        refunds = MoveRefunds(absent, private, rules.market.exchange_nano_per_wh)
     amounts = await settle(
         market.utility,
         statements,
@@ -321,6 +329,7 @@ async def _settle_bills(
         sums_version=sums_version,
         too_large=large.append,
         earlier=earlier,
+        refunds=refunds,
         rules_version=(await market.utility.describe()).rules_version,
     )
     if large:
@@ -397,7 +406,8 @@ async def _absent_but_billed(
 
     These homes are billed for zero energy. That cancels an existing bill, and reverses their trades as
     undelivered. Otherwise a home that reports its move late would keep the money for what its agent has sold.
-    Private sales count only until the ledger closes the home, because nothing else would end them.
+    Private purchases are refunded, and private sales count only until the ledger closes the home, because
+    nothing else would end them.
     """
     day = market.day(period.slot_start_s)
     absent = {market.town.party(each.home): each for each in households if not each.takes_part(day)}
@@ -408,7 +418,7 @@ async def _absent_but_billed(
     ]
     trades = await read_trades_of(market.utility, period, recent) if recent else {}
     traded = {each for each in recent if any(trades[each].energy_wh) or any(trades[each].paid_nano)}
-    traded |= await absent_sellers(market, private, day)
+    traded |= await absent_traders(market, private, day)
     return [each.home for party_id, each in absent.items() if party_id in bills or party_id in traded]
 
 

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from datetime import date, timedelta
 from typing import Final
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.escrow.records import PageOfPayments, Paid
@@ -76,16 +77,16 @@ def trades_of_day(
     return with_billed_sellers(found, billed)
 
 
-async def absent_sellers(market: Market, declared: Sequence[PrivateTrade], day: date) -> set[str]:
-    """Return the party IDs that must be billed for private sales on a day on which they do not take part.
+async def absent_traders(market: Market, declared: Sequence[PrivateTrade], day: date) -> set[str]:
+    """Return the party IDs that must be billed for private trades on a day on which they do not take part.
 
-    A home can sell energy for days before its first day, and for days after its last day until the ledger
+    A home can trade for days before its first day, and for days after its last day until the ledger
     closes the home.
     """
-    sellers = {each.party_id for each in declared if each.energy_wh < 0}
-    homes = market.records.households() if sellers else []
+    traders = {each.party_id for each in declared}
+    homes = market.records.households() if traders else []
     absent = {market.town.party(each.home): each.home for each in homes if not each.takes_part(day)}
-    return {each for each in sellers & absent.keys() if await was_registered(market, absent[each], day)}
+    return {each for each in traders & absent.keys() if await was_registered(market, absent[each], day)}
 
 
 def with_lost_trades(
@@ -98,7 +99,12 @@ def with_lost_trades(
     """
     lost = _of_lost_trades(stored, declared)
     return [
-        replace(each, private_wh=old.private_wh, private_nano=old.private_nano)
+        replace(
+            each,
+            private_wh=old.private_wh,
+            private_nano=old.private_nano,
+            refund_nano=UNSET if any(each.metered_wh) else old.refund_nano,
+        )
         if (old := lost.get(each.party_id))
         else each
         for each in statements
@@ -131,12 +137,13 @@ async def billed_otherwise(
             continue
         statements = market.records.statements(slots.start, slots.start + 1)
         parties = [each.party_id for each in statements]
-        absent = await absent_sellers(market, declared, day)
+        absent = await absent_traders(market, declared, day)
         own = trades_of_day(market, trades, day, also_billed=[*parties, *absent])
         lost = _of_lost_trades(statements, declared)
         nothing = [0] * len(slots)
         billed = [
             nothing if each.party_id in lost else list(each.private_wh) or nothing for each in statements
         ]
-        if own and billed != per_slot(own, parties, slots).tolist():
+        lacks_bill = bool(parties) and not absent.issubset(parties)
+        if own and (lacks_bill or billed != per_slot(own, parties, slots).tolist()):
             yield slots.start
