@@ -5,10 +5,11 @@ from typing import Final
 from wattloom.messages import Message, raised_message, with_detail
 
 DAMAGED: Final = Message("its file is damaged")
+LOCKED: Final = Message("another process holds its lock")
 _NO_CONNECTION: Final = Message("the server cannot be reached, or refuses the connection")
 
 _REASONS: Final = {
-    ("SQLITE_BUSY", "SQLITE_LOCKED", "55P03", "40P01"): Message("another process holds its lock"),
+    ("SQLITE_BUSY", "SQLITE_LOCKED", "55P03", "40P01"): LOCKED,
     ("SQLITE_FULL", "53100"): Message("its disk is full"),
     ("SQLITE_READONLY", "25006"): Message("it refuses writes"),
     ("SQLITE_CORRUPT", "SQLITE_NOTADB", "XX001", "XX002"): DAMAGED,

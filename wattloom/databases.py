@@ -2,24 +2,35 @@
 
 import sqlite3
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
-from sqlalchemy import Connection, Engine, Executable, Row, create_engine, event, inspect, text
+from sqlalchemy import (
+    Connection,
+    Engine,
+    Executable,
+    RootTransaction,
+    Row,
+    create_engine,
+    event,
+    inspect,
+    text,
+)
 from sqlalchemy.engine import make_url
 from sqlalchemy.exc import ArgumentError, DBAPIError, NoSuchModuleError, OperationalError, SQLAlchemyError
 from sqlalchemy.schema import CreateSchema
 
 from wattloom import logs, postgres
-from wattloom.database_errors import DAMAGED, driver_reason
+from wattloom.database_errors import DAMAGED, LOCKED, driver_reason
 from wattloom.errors import WattloomError
 from wattloom.file_locks import locked
 from wattloom.formats import keep_copy, newer_format, tell_migrated
 from wattloom.health import Check, CheckDefinition
+from wattloom.lock_waits import CHECK_S, WriterAtWork, counted_wait, waiting_at_most
 from wattloom.messages import Message, Text, messages_in
 
 if TYPE_CHECKING:
@@ -51,10 +62,13 @@ NAMING: Final = {
 DRIVERS: Final = {"sqlite": "sqlite+pysqlite", "postgresql": "postgresql+psycopg"}
 """URL scheme to the dialect and driver that we test with."""
 
+BUSY: Final = Message("another write has held its lock for several seconds")
+
 _TRIAL_WRITE: Final = text("UPDATE alembic_version SET version_num = version_num")
+_NO_WRITE: Final = text("SELECT 1")
 _BUSY_S: Final = 30
 _PURGE_WAIT_S: Final = 2
-_LOCK_AGAIN_S: Final = 0.002
+_LOCK_AGAIN_S, _BEGIN_AGAIN_S = 0.002, 0.05
 
 
 class Database:
@@ -74,6 +88,10 @@ class Database:
         self._engine = self._open("BEGIN")
         self._reader = self._open(None)
         self._writer = self._open("BEGIN IMMEDIATE") if self._is_sqlite else self._engine
+        if self._is_sqlite:  # `_begin_writing` does the waiting
+            event.listen(
+                self._writer, "connect", lambda opened, _: opened.execute("PRAGMA busy_timeout=0").close()
+            )
 
     @property
     def _is_sqlite(self) -> bool:
@@ -126,26 +144,31 @@ class Database:
         except (SQLAlchemyError, sqlite3.Error) as error:
             raise DatabaseUnusable(url=self.url, reason=_reason_for(error)) from error
 
-    def require_writable(self) -> None:
+    def require_writable(self, trial: Executable = _TRIAL_WRITE) -> None:
         """Commit a write that changes nothing, in the same way as real writes; raise `DatabaseUnusable`."""
         try:
             with self.writing() as connection:
-                connection.execute(_TRIAL_WRITE)
+                connection.execute(trial)
         except (SQLAlchemyError, sqlite3.Error) as error:
             reason = _reason_for(error)
             if postgres.is_read_only(getattr(error, "orig", None)):
                 reason = Message("only reads; name the primary server, or let it write again")
             raise DatabaseUnusable(url=self.url, reason=reason) from error
 
+    def require_unlocked(self) -> None:
+        """Like `require_writable`, but accept an empty database, and write nothing to SQLite's log."""
+        if not self.is_empty():
+            self.require_writable(_NO_WRITE if self._is_sqlite else _TRIAL_WRITE)
+
     def check(self, concern: CheckDefinition) -> Check:
         """Return whether the database can be read and written now."""
 
         def ask() -> Check:
             self.require_known()
-            self.require_writable()
-            return concern.ok(Message("the database answers"))
+            return check_write(concern, self.require_writable)
 
-        return concern.run(ask)
+        with waiting_at_most(CHECK_S):
+            return concern.run(ask)
 
     @cached_property
     def _formats(self) -> list[str]:
@@ -205,14 +228,43 @@ class Database:
 
     @contextmanager
     def writing(self) -> Iterator[Connection]:
-        """Open a writing transaction, the only one among all processes; it is durable at its end."""
-        begin = Connection.begin if self._is_sqlite else postgres.begin_writing
-        with self._only_writer() as connection:
-            with begin(connection):
+        """Open a writing transaction, the only one among all processes; it is durable at its end.
+
+        All waits for its locks share one deadline, which `waiting_at_most` may shorten.
+        """
+        with ExitStack() as locks:
+            with counted_wait() as wait_s:
+                connection, transaction = self._begin_writing(locks, wait_s)
+            with transaction:
                 yield connection
             if self._is_sqlite and connection.info["purge_marker"].exists():
                 with suppress(sqlite3.Error, OSError):  # the write is committed, and the next one tries again
                     _purge_log(connection, wait_s=0)
+
+    def _begin_writing(self, locks: ExitStack, wait_s: float | None) -> tuple[Connection, RootTransaction]:
+        """Take the locks, and begin a transaction; raise `OperationalError` on a timeout.
+
+        While another program has SQLite's lock, a writer gives up its own locks between its attempts. So
+        nobody queues behind it, and a health check can tell that program from a writer that is at work.
+        """
+        until_s = None if wait_s is None else time.monotonic() + wait_s
+        while True:
+            with ExitStack() as attempt:
+                connection = attempt.enter_context(self._only_writer(until_s))
+                try:
+                    if self._is_sqlite:
+                        transaction = connection.begin()
+                    else:
+                        transaction = postgres.begin_writing(connection, until_s)
+                except OperationalError as error:
+                    until_s = until_s or time.monotonic() + _BUSY_S
+                    is_locked = self._is_sqlite and LOCKED in messages_in(_reason_for(error))
+                    if not is_locked or time.monotonic() + _BEGIN_AGAIN_S > until_s:
+                        raise
+                else:
+                    locks.push(attempt.pop_all())
+                    return connection, transaction
+            time.sleep(_BEGIN_AGAIN_S)
 
     @contextmanager
     def erasing(self) -> Iterator[Connection]:
@@ -233,10 +285,19 @@ class Database:
                 )
 
     @contextmanager
-    def _only_writer(self) -> Iterator[Connection]:
-        """Yield a connection. In SQLite, no other connection writes or runs a checkpoint meanwhile."""
-        with self._turn, self._writer.connect() as connection, _locked_log(connection.info.get("log")):
-            yield connection
+    def _only_writer(self, until_s: float | None = None) -> Iterator[Connection]:
+        """Yield a connection. In SQLite, no other connection writes or runs a checkpoint meanwhile.
+
+        Without a deadline, a thread waits for the other threads of its process as long as they work.
+        """
+        if not self._turn.acquire(timeout=-1 if until_s is None else max(until_s - time.monotonic(), 0)):
+            raise _other_writer()
+        try:
+            until_s = until_s or time.monotonic() + _BUSY_S
+            with self._writer.connect() as connection, _locked_log(connection.info.get("log"), until_s):
+                yield connection
+        finally:
+            self._turn.release()
 
     def close(self) -> None:
         """Close all pooled connections."""
@@ -285,13 +346,24 @@ def read_once(url: str, question: Executable) -> Sequence[Row[Any]]:
         engine.dispose()
 
 
-def require_primary(url: str) -> None:
-    """Raise `DatabaseUnusable` if another program's PostgreSQL database has tables, but cannot be written."""
-    if _normal(url).startswith("sqlite"):
-        return
+def require_unlocked(url: str) -> None:
+    """Raise `DatabaseUnusable` if another program's database has tables, but is locked or a standby."""
     with closing(Database(url, migrations=Path())) as database:
-        if not database.is_empty():
-            database.require_writable()
+        database.require_unlocked()
+
+
+def check_write(concern: CheckDefinition, write: Callable[[], None]) -> Check:
+    """Return the check of a trial write, or raise its `DatabaseUnusable`.
+
+    Our own writers may keep the lock for some seconds, as for a large meter file, which is only a warning.
+    """
+    try:
+        write()
+    except (DatabaseUnusable, WriterAtWork) as error:
+        if isinstance(error, WriterAtWork) or isinstance(error.__cause__, WriterAtWork):
+            return concern.warning(BUSY)
+        raise
+    return concern.ok(Message("the database answers"))
 
 
 class _PooledSqliteConnection(sqlite3.Connection):
@@ -351,14 +423,14 @@ def _purge_log(idle: Connection, *, wait_s: int) -> bool:
             cursor.execute("PRAGMA wal_checkpoint(TRUNCATE)")
             [(is_busy, _, _)] = cursor.fetchall()
         finally:
-            cursor.execute(f"PRAGMA busy_timeout={_BUSY_S * 1000}")
+            cursor.execute("PRAGMA busy_timeout=0")
     if not is_busy:
         idle.info["purge_marker"].unlink(missing_ok=True)
     return not is_busy
 
 
 @contextmanager
-def _locked_log(log: Path | None) -> Iterator[None]:
+def _locked_log(log: Path | None, until_s: float) -> Iterator[None]:
     """Lock SQLite's write-ahead log against the writers of all processes, if there is a log.
 
     Before 3.51.3, SQLite can corrupt a database if one connection commits while another starts a checkpoint
@@ -369,7 +441,6 @@ def _locked_log(log: Path | None) -> Iterator[None]:
     if log is None or not log.exists():
         yield
         return
-    until_s = time.monotonic() + _BUSY_S
     with ExitStack() as stack:
         while True:
             try:
@@ -377,11 +448,15 @@ def _locked_log(log: Path | None) -> Iterator[None]:
                 break
             except BlockingIOError:
                 if time.monotonic() > until_s:
-                    busy = sqlite3.OperationalError("database is locked")
-                    busy.sqlite_errorname = "SQLITE_BUSY"
-                    raise OperationalError(None, None, busy) from None
+                    raise _other_writer() from None
                 time.sleep(_LOCK_AGAIN_S)
         yield
+
+
+def _other_writer() -> WriterAtWork:
+    busy = sqlite3.OperationalError("database is locked")
+    busy.sqlite_errorname = "SQLITE_BUSY"
+    return WriterAtWork(None, None, busy)
 
 
 def _reason_for(error: Exception) -> Message:

@@ -16,6 +16,7 @@ from sqlalchemy.exc import OperationalError
 
 from wattloom.database_errors import driver_reason
 from wattloom.loaded_certificates import note_loaded
+from wattloom.lock_waits import WriterAtWork
 from wattloom.messages import Message, join_messages, prefixed
 
 if TYPE_CHECKING:
@@ -119,23 +120,30 @@ def discard_if_read_only(context: ExceptionContext) -> None:
         context.is_disconnect = True
 
 
-def begin_writing(connection: Connection) -> RootTransaction:
-    """Begin a transaction that holds the database's write lock; raise `OperationalError` on a timeout."""
+def begin_writing(connection: Connection, until_s: float | None = None) -> RootTransaction:
+    """Begin a transaction that holds the database's write lock; raise `OperationalError` on a timeout.
+
+    `until_s` is a deadline by `time.monotonic`, in the place of `GIVE_UP_S`.
+    """
     began_s = time.monotonic()
-    timeouts = {"look": f"{LOOK_S}s", "give_up": f"{GIVE_UP_S}s"}
+    until_s = until_s or began_s + GIVE_UP_S
     while True:
-        is_last_attempt = time.monotonic() - began_s >= GIVE_UP_S - LOOK_S
+        left_s = max(until_s - time.monotonic(), 0.001)  # a timeout of 0 would mean none
+        is_last_attempt = left_s <= LOOK_S
+        timeouts = {"look": f"{min(LOOK_S, left_s) * 1000:.0f}ms", "give_up": f"{left_s * 1000:.0f}ms"}
         transaction = connection.begin()
         try:
             only_reads = connection.scalar(_LOCK, timeouts)
         except OperationalError as error:
             transaction.rollback()
-            if _state_of(error.orig) != _LOCK_TIMEOUT or is_last_attempt:
+            if _state_of(error.orig) != _LOCK_TIMEOUT:
                 raise
             with connection.begin():
                 connection.execute(_END_SILENT_WRITER, {"silent_s": SILENT_S})
+            if is_last_attempt:
+                raise WriterAtWork(None, None, error.orig or error) from error
             continue
-        if not only_reads or is_last_attempt:
+        if not only_reads or time.monotonic() > until_s:
             return transaction
         if not connection.scalar(_IS_OLDER, {"age_s": time.monotonic() - began_s}):
             return transaction  # the server really is read-only, and will refuse the first write

@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 from flask import Blueprint, abort, current_app, g, jsonify, render_template, request, url_for
+from flask.blueprints import BlueprintSetupState
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 from sqlalchemy.exc import DataError, InternalError, OperationalError, SQLAlchemyError
@@ -19,6 +20,7 @@ from market.service.health.checks import START_DATABASE
 from market.storage.key_faults import key_fault, note_key_fault
 from wattloom.clock_guard import ClockLeapt
 from wattloom.health import Check, Part, State, reason_of, worst
+from wattloom.lock_waits import REQUEST_S, waiting_at_most
 from wattloom.logs import log
 from wattloom.messages import Message
 from wattloom.monitoring import HEALTHZ, http_status
@@ -80,6 +82,12 @@ def healthz() -> ResponseReturnValue:
         http_status(worst(checks)),
         {"Cache-Control": "no-store"},
     )
+
+
+@bp.record_once
+def _limit_waits(state: BlueprintSetupState) -> None:
+    """Give each request one limit for all its waits for the locks of databases."""
+    state.app.wsgi_app = waiting_at_most(REQUEST_S)(state.app.wsgi_app)  # type: ignore[method-assign]
 
 
 @bp.before_app_request

@@ -3,6 +3,7 @@
 import fcntl
 import sqlite3
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 from alembic.script import ScriptDirectory
@@ -10,7 +11,7 @@ from sqlalchemy import text
 from sqlalchemy.exc import OperationalError
 
 from tests.docs.pages import ROOT
-from wattloom import databases
+from wattloom import databases, lock_waits
 from wattloom.cli import ROOMS
 from wattloom.databases import Database
 from wattloom.health import reason_of
@@ -69,6 +70,29 @@ def test_a_writer_waits_for_a_checkpoint_and_then_gives_up_as_sqlite_does(databa
         connection.execute(text("INSERT INTO notes VALUES ('kept')"))
     with closing(sqlite3.connect(tmp_path / "notes.db")) as other:
         assert other.execute("SELECT * FROM notes").fetchall() == [("kept",)]
+
+
+def test_all_waits_of_a_request_share_one_limit_and_leave_the_other_locks_free(
+    database, tmp_path, monkeypatch
+):
+    now_s = [0.0]
+
+    def sleep(seconds):
+        assert not is_locked(tmp_path)
+        now_s[0] += 20 * seconds
+
+    clock = SimpleNamespace(monotonic=lambda: now_s[0], sleep=sleep)
+    for module in (databases, lock_waits):
+        monkeypatch.setattr(module, "time", clock)
+    with closing(sqlite3.connect(tmp_path / "notes.db")) as other, lock_waits.waiting_at_most(30):
+        other.execute("BEGIN IMMEDIATE")
+        for _ in range(3):
+            with pytest.raises(OperationalError, match="database is locked"), database.writing():
+                pass
+        assert 29 <= now_s[0] <= 33
+        other.rollback()
+        with database.writing() as connection:
+            connection.execute(text("INSERT INTO notes VALUES ('kept')"))
 
 
 def test_the_names_of_migration_scripts_give_alembics_revisions(tmp_path):

@@ -6,9 +6,10 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing
 from functools import partial
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 from sqlalchemy.exc import SQLAlchemyError
 
 from market.billing.index import stamp_of
@@ -38,13 +39,17 @@ from market.storage.records import Records
 from market.storage.records.journal import Entry
 from market.storage.size_cache import SizeCache
 from market.translation import later
-from wattloom.databases import DatabaseUnusable, require_primary
-from wattloom.health import Check, CheckDefinition, Part, dated, is_foreseen, reason_of
+from wattloom.databases import BUSY, DatabaseUnusable, check_write, require_unlocked
+from wattloom.health import Check, CheckDefinition, Part, State, dated, is_foreseen, reason_of
+from wattloom.lock_waits import CHECK_S, REQUEST_S, waiting_at_most
 from wattloom.logs import log
 from wattloom.messages import Message
 
 FRESH_S: Final = 1.0
 """How long the list of checks is cached, s; anybody may request the portal's `/healthz`."""
+
+ANSWER_S: Final = 4
+"""How long a caller waits for the checks of the databases that another thread is running, s."""
 
 HANGING_S: Final = 60
 """A round of health checks that takes longer than this counts as a fault, s. This detects a frozen database,
@@ -84,6 +89,8 @@ HANGING: Final = CheckDefinition(
     "Look for a database or a disk that is frozen. `wattloom market status` asks the databases anew.",
 )
 
+OF_DATABASES: Final = frozenset(each.name for each in (RECORDS, VIEWS, ACCOUNTS, DECLARED))
+
 PROBES: Final[dict[str, Callable[[CheckMoment], Iterable[Check]]]] = {
     "service": servers.check_service,
     "portal": servers.check_portal,
@@ -103,58 +110,98 @@ class _Seen(msgspec.Struct, frozen=True):
     format: Literal[1] = 1
 
 
+class _Databases(NamedTuple):
+    """The checks of a market's databases, those of them that further checks can use, and the last duty."""
+
+    checks: list[Check]
+    records: Records | None
+    views: Views | None
+    last: Entry | None
+
+
 class Health:
     """The health checks, for a process that keeps its databases open; thread-safe."""
 
     def __init__(self, town: Town, records: Records, views: Views) -> None:
         cache = SizeCache()
-        self._look = partial(_look, town, lambda: records, lambda: views, cache)
+        self._town = town
+        self._cache = cache
+        self._check_databases = partial(_check_databases, town, lambda: records, lambda: views, cache)
         self.homes: Final = partial(cache.homes, records)
         self._looking = threading.Lock()
         self._found: list[Check] = []
         self._found_s = 0.0
         self._looking_since_s = math.inf
+        self._asking = threading.Lock()
+        self._databases: tuple[float, _Databases] | None = None
 
     def checks(self) -> list[Check]:
-        """Return the checks, the worst first; the cached list while another thread is refreshing it."""
-        if self._looking.acquire(blocking=not self._found):
-            try:
-                if not self._found or time.monotonic() - self._found_s > FRESH_S:
-                    self._looking_since_s = time.monotonic()
-                    self._found = self._look()
-                    self._found_s = time.monotonic()
-            finally:
-                self._looking_since_s = math.inf
-                self._looking.release()
-        elif (took_s := time.monotonic() - self._looking_since_s) > HANGING_S:
-            return [
-                HANGING.failing(Message("the checks hang"), since_s=int(time.time() - took_s)),
-                *self._found,
-            ]
+        """Return the checks, the worst first.
+
+        While another thread is refreshing them, only those of the databases are new.
+        """
+        if not self._looking.acquire(blocking=not self._found):
+            return self._meanwhile()
+        try:
+            if not self._found or time.monotonic() - self._found_s > FRESH_S:
+                self._looking_since_s = time.monotonic()
+                with self._asking:
+                    databases = self._recent_databases()
+                self._found = _look(self._town, databases, self._cache)
+                self._found_s = time.monotonic()
+        finally:
+            self._looking_since_s = math.inf
+            self._looking.release()
         return self._found
+
+    def _meanwhile(self) -> list[Check]:
+        """Return the last list, without any verdict on a database that may be out of date."""
+        before = {each.key: each for each in self._found}
+        others = [each for each in self._found if each.name not in OF_DATABASES]
+        if self._asking.acquire(timeout=ANSWER_S):
+            try:
+                found = dated(self._recent_databases().checks, before, now_s=int(time.time()))
+            finally:
+                self._asking.release()
+        else:
+            found = [HANGING.warning(Message("the checks wait for a database"), since_s=int(time.time()))]
+        if (took_s := time.monotonic() - self._looking_since_s) > HANGING_S:
+            found = [each for each in found if each.name != HANGING.name]
+            found.append(HANGING.failing(Message("the checks hang"), since_s=int(time.time() - took_s)))
+        return _worst_first([*found, *others])
+
+    def _recent_databases(self) -> "_Databases":
+        """Return the databases' checks, which are cached briefly. The caller must hold `_asking`."""
+        if self._databases is None or time.monotonic() - self._databases[0] > FRESH_S:
+            found = self._check_databases()
+            self._databases = time.monotonic(), found
+        return self._databases[1]
 
 
 def town_checks(town: Town) -> list[Check]:
     """Open the databases, and return a market's checks once, the worst first."""
     lost = ledger.check_stored_blocks(town)  # not in `_look`: a server must not open its ledger's store twice
     with ExitStack() as stack:
-        return lost + _look(
+        cache = SizeCache()
+        databases = _check_databases(
             town,
             lambda: stack.enter_context(closing(town.records())),
             lambda: Views(stack.enter_context(closing(open_views(town)))),
-            SizeCache(),
+            cache,
         )
+        return lost + _look(town, databases, cache)
 
 
-def _look(
+@waiting_at_most(CHECK_S)
+def _check_databases(
     town: Town, open_records: Callable[[], Records], open_model: Callable[[], Views], cache: SizeCache
-) -> list[Check]:
+) -> _Databases:
     records: Records | None = None
     views: Views | None = None
     last: Entry | None = None
     try:
         last = (records := open_records()).last_entry()
-        found = [RECORDS.run(partial(_records, town, records))]
+        found = [RECORDS.run(partial(check_write, RECORDS, partial(_write_records, town, records)))]
     except (SQLAlchemyError, DatabaseUnusable) as error:
         records = None
         found = [RECORDS.failing(reason_of(error))]
@@ -164,13 +211,19 @@ def _look(
             views = None  # otherwise the checks would report its missing days as unbilled
             found.append(VIEWS_BEHIND.warning(lag))
         else:
-            found.append(VIEWS.ok(Message("the database answers")))
+            found.append(VIEWS.run(partial(check_write, VIEWS, partial(require_unlocked, town.views_url))))
     except (SQLAlchemyError, DatabaseUnusable) as error:
         views = None
         found.append(VIEWS.failing(reason_of(error)))
     found.append(ACCOUNTS.run(partial(_accounts, town)))
     if hold_node_path(town) is not None:
         found.append(DECLARED.run(partial(_declared, town)))
+    return _Databases(found, records, views, last)
+
+
+def _look(town: Town, databases: _Databases, cache: SizeCache) -> list[Check]:
+    _, records, views, last = databases
+    found = list(databases.checks)
     moment = CheckMoment(
         town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last, records, cache
     )
@@ -179,25 +232,36 @@ def _look(
     if records is not None:
         found += _guarded("work", partial(_work, moment, records, views))
     found = release.with_too_old(found)
+    return _worst_first(_dated(moment, found))
+
+
+def _worst_first(checks: Iterable[Check]) -> list[Check]:
+    """Sort dated checks. A database that has been busy for too long counts as failing."""
+    stuck_s = time.time() - REQUEST_S
+    judged = (
+        replace(each, state=State.FAILING)
+        if each.message == BUSY and (each.since_s or math.inf) < stuck_s
+        else each
+        for each in checks
+    )
     order = list(Part)
-    return sorted(_dated(moment, found), key=lambda each: (-each.state.level, order.index(each.part)))
+    return sorted(judged, key=lambda each: (-each.state.level, order.index(each.part)))
 
 
-def _records(town: Town, records: Records) -> Check:
-    require_primary(town.records_url)
+def _write_records(town: Town, records: Records) -> None:
     records.require_writable()
-    return RECORDS.ok(Message("the database answers"))
+    if not town.records_url.startswith("sqlite"):  # a new connection may reach another server
+        require_unlocked(town.records_url)
 
 
 def _accounts(town: Town) -> Check:
     town.require_accounts()
-    require_primary(town.accounts_url)
-    return ACCOUNTS.ok(Message("the database answers"))
+    return check_write(ACCOUNTS, partial(require_unlocked, town.accounts_url))
 
 
 def _declared(town: Town) -> Check:
-    with hold_database(town):
-        return DECLARED.ok(Message("the database answers"))
+    with hold_database(town) as database:
+        return check_write(DECLARED, database.require_unlocked)
 
 
 def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterator[Check]:

@@ -1,8 +1,10 @@
 import asyncio
+import sqlite3
 import subprocess
 import threading
 import time
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
@@ -15,10 +17,12 @@ from identity.credentials import load_roots
 from identity.service.folder import ServiceFolder, Settings
 from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
+from market.portal.people.accounts import Accounts
+from market.read_model.views import Views
 from market.service.health import checks, ledger
 from market.service.health.checks import town_checks
 from market.service.run import run
-from market.service.views import keeping_views
+from market.service.views import keeping_views, open_views
 from market.storage.agenda import Duty, events_of
 from market.storage.folder import SIMULATED, Town
 from market.storage.heartbeat import Heartbeat, beating, file_of, write_note
@@ -100,6 +104,8 @@ def test_checks_that_hang_fail_instead_of_repeating_the_last_list(town, monkeypa
         return {each.key: each.state for each in health.checks()}
 
     monkeypatch.setattr(checks, "_look", look)
+    databases = checks._Databases([checks.RECORDS.ok("the database answers")], None, None, None)
+    monkeypatch.setattr(checks, "_check_databases", lambda *_: databases)
     monkeypatch.setattr(time, "monotonic", lambda: now_s[0])
     health = checks.Health(town, None, None)
     well = states()
@@ -113,6 +119,35 @@ def test_checks_that_hang_fail_instead_of_repeating_the_last_list(town, monkeypa
     hanging.join()
     assert frozen == well | {"market.checks": "failing"}
     assert states() == well
+
+
+@pytest.mark.parametrize(
+    ("file", "key"),
+    [("records.db", "market.records"), ("views.db", "market.views"), ("accounts.db", "portal.accounts")],
+)
+def test_every_caller_sees_a_database_that_another_program_has_locked(town, monkeypatch, file, key):
+    monkeypatch.setattr(checks, "FRESH_S", 0)
+    monkeypatch.setattr(checks, "ANSWER_S", 600)  # for a slow machine
+    Accounts.of(town).close()
+    with closing(town.records()) as records, closing(open_views(town)) as views:
+        health = checks.Health(town, records, Views(views))
+
+        def state(_):
+            return next(each.state for each in health.checks() if each.key == key)
+
+        assert state(None) == "ok"
+        with closing(sqlite3.connect(town.path / file)) as other, ThreadPoolExecutor() as callers:
+            other.execute("BEGIN IMMEDIATE")
+            assert list(callers.map(state, range(2))) == ["failing", "failing"]
+        assert state(None) == "ok"
+
+
+def test_a_long_write_of_the_market_is_a_warning_until_requests_would_fail(town, monkeypatch):
+    with closing(town.records()) as records, records.transaction():
+        assert checks_of(town)["market.records"].state == "warning"
+        later_s = time.time() + 60
+        monkeypatch.setattr(time, "time", lambda: later_s)
+        assert checks_of(town)["market.records"].state == "failing"
 
 
 def test_a_fault_keeps_its_date_and_status_goes_on_without_databases(town, monkeypatch):
