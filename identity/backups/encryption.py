@@ -14,7 +14,7 @@ import pyrage
 
 from wattloom.messages import TranslatedError
 
-MAGIC: Final = b"age-encryption.org/"
+MAGIC, ARMOUR = b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----"
 PRIVATE_PREFIX: Final = "AGE-SECRET-KEY-"
 PLUGIN_PREFIX: Final = "AGE-PLUGIN-"
 
@@ -27,6 +27,9 @@ UNSUPPORTED: Final = {
 
 KEY_LETTERS: Final = 58
 """Number of letters and digits in a private key, after `AGE-SECRET-KEY-1`. The last six are a checksum."""
+
+MAX_KEY_TEXT: Final = 100_000
+"""Number of characters in which keys are looked for; enough for 700 keys."""
 
 LOOKALIKES: Final = str.maketrans("OI1B", "0LL8")
 """The characters that no key has, and those for which a reader may have mistaken them."""
@@ -72,15 +75,26 @@ def key_file_text(key: str) -> bytes:
 
 
 def keys_in(text: str) -> list[str]:
-    """Return the private keys on the lines of a text, also as a person has copied them from paper."""
+    """Return the private keys in a text, also if a person has copied them in several lines, after a label.
+
+    A key is known by its checksum, which other letters match once in a billion times.
+    """
+    letters = _letters_of(text[:MAX_KEY_TEXT]).translate(LOOKALIKES)
     found = []
-    for line in text.upper().splitlines():
-        letters = re.sub("[^A-Z0-9]", "", line)
-        if typed := re.fullmatch(rf"(?:AGESECRETKEY.)?(.{{{KEY_LETTERS}}})", letters):
-            key = f"{PRIVATE_PREFIX}1{typed[1].translate(LOOKALIKES)}"
-            with suppress(pyrage.IdentityError):  # its checksum is wrong
-                found.append(str(pyrage.x25519.Identity.from_str(key)))
+    for start in range(len(letters) - KEY_LETTERS + 1):
+        with suppress(pyrage.IdentityError):
+            key = pyrage.x25519.Identity.from_str(f"{PRIVATE_PREFIX}1{letters[start : start + KEY_LETTERS]}")
+            found.append(str(key))
     return found
+
+
+def is_too_short(text: str) -> bool:
+    """Tell whether a text ends before a key in it could be complete."""
+    return len(re.split("AGESECRETKEY.", _letters_of(text))[-1]) < KEY_LETTERS
+
+
+def _letters_of(text: str) -> str:
+    return re.sub("[^A-Z0-9]", "", text.upper())
 
 
 def unsupported_kind(key: str) -> str | None:
@@ -96,9 +110,9 @@ def encrypt(source: IO[bytes], target: IO[bytes], public_keys: Sequence[str]) ->
 
 
 def is_encrypted(file: Path) -> bool:
-    """Tell whether a file starts with the header of the age encryption format."""
+    """Tell whether a file starts with the header of the age format, binary or armoured."""
     with file.open("rb") as content:
-        return content.read(len(MAGIC)) == MAGIC
+        return content.read(len(ARMOUR)).startswith((MAGIC, ARMOUR))
 
 
 def decrypt(source: IO[bytes], target: IO[bytes], keys: Sequence[str]) -> None:

@@ -3,8 +3,9 @@
 The owner prints the code, and confirms this by typing it back. No backup contains the code.
 """
 
+import io
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, Literal
@@ -13,7 +14,17 @@ import msgspec
 from msgspec.structs import replace
 
 from identity import files
-from identity.backups.encryption import BackupKeyError, key_file_text, keys_in, new_key, public_key_of
+from identity.backups.encryption import (
+    BackupKeyError,
+    NoKeyFits,
+    NotDecrypted,
+    decrypt,
+    encrypt,
+    key_file_text,
+    keys_in,
+    new_key,
+    public_key_of,
+)
 from identity.errors import KeyFileError
 from wattloom.file_locks import locked
 
@@ -23,6 +34,9 @@ KEY_FILE: Final = "backup.key"
 TEMPORARY_KEYS: Final = "temporary-key-*.txt"
 """The name of a key that lies beside backups. The asterisk is the end of the code's public key."""
 
+SEALED_KEYS: Final = "earlier-key-*.sealed"
+"""The name of an earlier code's temporary key, once it is encrypted to a confirmed code."""
+
 
 class CodeState(msgspec.Struct, frozen=True, kw_only=True):
     """What is known about the newest code. This is no secret, so backups contain it.
@@ -30,7 +44,8 @@ class CodeState(msgspec.Struct, frozen=True, kw_only=True):
     Attributes
     ----------
     is_unannounced : whether the code was added to an existing folder, whose owner may not know of it
-    backup_folders : the folders that have a temporary key until the code is confirmed
+    backup_folders : the folders that have a temporary key until a code is confirmed
+    earlier_keys : the public keys of the codes that this one has replaced, which may be lost
     """
 
     format: Literal[1] = 1
@@ -38,6 +53,7 @@ class CodeState(msgspec.Struct, frozen=True, kw_only=True):
     is_confirmed: bool = False
     is_unannounced: bool = False
     backup_folders: tuple[str, ...] = ()
+    earlier_keys: tuple[str, ...] = ()
 
 
 class RecoveryCode:
@@ -89,7 +105,7 @@ class RecoveryCode:
         raise BackupKeyError("the recovery code is no longer stored here; confirm it from your printout")
 
     def confirm(self, typed: str) -> None:
-        """Record that the owner has the code, and delete the temporary keys. May raise `BackupKeyError`."""
+        """Record that the owner has the code, and end the temporary keys. May raise `BackupKeyError`."""
         if not self.accept([typed_code(typed)], is_from_owner=True):
             raise BackupKeyError("this is another recovery code; show the code, and print it again")
 
@@ -103,10 +119,8 @@ class RecoveryCode:
             if code not in self.codes():
                 self._store(code)
             if is_from_owner:
-                self._write(CodeState(public_key=state.public_key, is_confirmed=True))
-                for folder in state.backup_folders:
-                    with suppress(OSError):  # the next backup into that folder tries again
-                        _temporary_key(Path(folder), state).unlink()
+                self._write(replace(state, is_confirmed=True, is_unannounced=False))
+                self._end_temporary_keys(state, map(Path, state.backup_folders))
         return True
 
     def update_temporary_key(self, backups: Path, *, is_wanted: bool) -> Path | None:
@@ -118,9 +132,9 @@ class RecoveryCode:
         with locked(self.key_file.parent):
             if (state := self.state()) is None:
                 return None
-            file = _temporary_key(backups, state)
+            file = backups / _named(TEMPORARY_KEYS, state.public_key)
             if state.is_confirmed:
-                file.unlink(missing_ok=True)
+                self._end_temporary_keys(state, [backups, *map(Path, state.backup_folders)])
             if not (is_wanted and state.is_unannounced):
                 return None
             folder = os.fsencode(backups.resolve()).decode(errors="replace")
@@ -130,14 +144,33 @@ class RecoveryCode:
                 files.replace(file, key_file_text(new_key()), mode=files.PRIVATE)
         return file
 
+    def _end_temporary_keys(self, state: CodeState, folders: Iterable[Path]) -> None:
+        """Delete the temporary keys in some folders, now that the owner has the newest code.
+
+        That code does not open the backups of earlier codes, which the owner may never have printed. So their
+        temporary keys are first encrypted to it.
+        """
+        earlier = {*state.earlier_keys, *map(public_key_of, self.codes())} - {state.public_key}
+        for folder in folders:
+            with suppress(OSError, KeyFileError):  # a disk may be unplugged, and the next backup tries again
+                for public_key in earlier:
+                    if (file := folder / _named(TEMPORARY_KEYS, public_key)).exists():
+                        encrypt(io.BytesIO(file.read_bytes()), sealed := io.BytesIO(), [state.public_key])
+                        files.replace(
+                            folder / _named(SEALED_KEYS, public_key), sealed.getvalue(), mode=files.PRIVATE
+                        )
+                        files.sync_folder(folder)
+                        file.unlink()
+                (folder / _named(TEMPORARY_KEYS, state.public_key)).unlink(missing_ok=True)
+
     def _code_of(self, state: CodeState) -> str | None:
         return next((code for code in self.codes() if public_key_of(code) == state.public_key), None)
 
     def _add_code(self, before: CodeState) -> CodeState:
         code = new_key()
         self._store(code)
-        # The temporary keys of a code that is lost may be all that opens their backups, so they stay.
-        state = CodeState(public_key=public_key_of(code), is_unannounced=before.is_unannounced)
+        earlier_keys = tuple(filter(None, (*before.earlier_keys, before.public_key)))
+        state = replace(before, public_key=public_key_of(code), is_confirmed=False, earlier_keys=earlier_keys)
         self._write(state)
         return state
 
@@ -150,13 +183,23 @@ class RecoveryCode:
         files.sync_folder(self._state_file.parent)
 
 
-def _temporary_key(backups: Path, state: CodeState) -> Path:
-    return backups / TEMPORARY_KEYS.replace("*", state.public_key[-8:])
+def _named(pattern: str, public_key: str) -> str:
+    return pattern.replace("*", public_key[-8:])
+
+
+def with_sealed_keys(backups: Path, keys: Sequence[str]) -> list[str]:
+    """Return some keys, and the keys of earlier backups that they unseal in a folder."""
+    found = list(keys)
+    for file in sorted(backups.glob(SEALED_KEYS)):
+        with suppress(NoKeyFits, NotDecrypted, OSError):
+            decrypt(io.BytesIO(file.read_bytes()), plain := io.BytesIO(), keys)
+            found += keys_in(plain.getvalue().decode(errors="replace"))
+    return found
 
 
 def typed_code(typed: str) -> str:
     """Return a recovery code in its exact form. Raise `BackupKeyError` if it has a typing mistake."""
-    if keys := keys_in(" ".join(typed.split())):
+    if keys := keys_in(typed):
         return keys[0]
     raise BackupKeyError("the recovery code has a typing mistake; compare it with your printout")
 

@@ -3,15 +3,18 @@
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
 from identity import files
 from identity.backups import encryption
 from identity.backups.encryption import BackupKeyError
-from identity.backups.recovery_code import RecoveryCode, typed_code
+from identity.backups.recovery_code import RecoveryCode, typed_code, with_sealed_keys
 from wattloom.terminal import fail, tell, warn
+
+MAX_TYPED: Final = 2_000
+"""Number of characters that are read for a code; enough for its whole printed page."""
 
 Key = Annotated[
     Path | None,
@@ -62,33 +65,55 @@ def entered_keys(backup: Path, key_file: Path | None, stored: Sequence[str]) -> 
         return []
     if key_file is not None:
         return _keys_in_file(key_file, backup)
-    if encryption.decrypted_start(backup, stored) is not None:
+    if encryption.decrypted_start(backup, with_sealed_keys(backup.resolve().parent, stored)) is not None:
         return []
     code = _ask(f"{backup} is encrypted; type its recovery code, or name a file that has it with --key")
-    if encryption.decrypted_start(backup, [code]) is None:
+    if encryption.decrypted_start(backup, with_sealed_keys(backup.resolve().parent, [code])) is None:
         raise BackupKeyError(f"this recovery code does not open {backup}; it belongs to other backups")
     return [code]
 
 
 def _ask(remedy: str) -> str:
-    """Read a recovery code from standard input. A person at a terminal may correct a typing mistake."""
+    """Read a recovery code from standard input, in as many lines as it takes.
+
+    A person at a terminal is asked for the rest of a short code, and may correct a typing mistake.
+    """
+    if not sys.stdin.isatty():
+        typed = ""
+        while (
+            not encryption.keys_in(typed)
+            and len(typed) < MAX_TYPED
+            and (line := sys.stdin.readline(MAX_TYPED))
+        ):
+            typed += line
+        return _code_in(typed, remedy)
     while True:
-        if is_terminal := sys.stdin.isatty():
-            typer.echo("Recovery code: ", nl=False, err=True)
-        if not (typed := sys.stdin.readline(1_000).strip()):
-            raise BackupKeyError(f"no recovery code was entered: {remedy}")
+        typed = line = _prompt("Recovery code: ")
+        while line.strip() and encryption.is_too_short(typed):
+            typed += (line := _prompt("The rest of the code: "))
         try:
-            return typed_code(typed)
+            return _code_in(typed, remedy)
         except BackupKeyError as mistake:
-            if not is_terminal:
+            if not typed.strip():
                 raise
             warn(str(mistake))
+
+
+def _prompt(words: str) -> str:
+    typer.echo(words, nl=False, err=True)
+    return sys.stdin.readline(MAX_TYPED)
+
+
+def _code_in(typed: str, remedy: str) -> str:
+    if not typed.strip():
+        raise BackupKeyError(f"no recovery code was entered: {remedy}")
+    return typed_code(typed)
 
 
 def _keys_in_file(file: Path, backup: Path) -> list[str]:
     text = files.read_private(file).decode(errors="replace")
     keys = encryption.keys_in(text)
-    if encryption.decrypted_start(backup, keys) is not None:
+    if encryption.decrypted_start(backup, with_sealed_keys(backup.resolve().parent, keys)) is not None:
         return keys
     if keys:
         fault = f"does not open {backup}; name the private key to which it was encrypted"

@@ -116,12 +116,14 @@ def _remove(town: Town, accounts: Accounts, account: Account) -> bool:
 def _read_secrets(url: str) -> dict[str, _Secrets]:
     """Read a database of accounts without changing it. May raise `DatabaseUnusable`."""
     passkeys: dict[str, set[str]] = {}
-    for name, credential_id in read_once(url, select(passkey_rows.c.account, passkey_rows.c.credential_id)):
-        passkeys.setdefault(name, set()).add(credential_id)
+    for row in read_once(url, select(passkey_rows.c.account, passkey_rows.c.credential_id)):
+        passkeys.setdefault(row.account, set()).add(row.credential_id)
     columns = (account_rows.c[name] for name in ("name", "role", "home", "password", "code_key"))
     return {
-        name: _Secrets(role, home, password, code_key, frozenset(passkeys.get(name, ())))
-        for name, role, home, password, code_key in read_once(url, select(*columns))
+        row.name: _Secrets(
+            row.role, row.home, row.password, row.code_key, frozenset(passkeys.get(row.name, ()))
+        )
+        for row in read_once(url, select(*columns))
     }
 
 

@@ -34,6 +34,7 @@ from identity.backups.encryption import (
     encrypt,
     is_encrypted,
 )
+from identity.backups.recovery_code import with_sealed_keys
 from market.backup.encryption import keys_near
 from wattloom.formats import read_stated
 from wattloom.messages import TranslatedError
@@ -182,7 +183,7 @@ def listed_bytes(name: str) -> int:
 
 def read_manifest(file: Path, *, keys: Sequence[str] = ()) -> Manifest:
     """Return a backup's manifest. May raise `BackupDamaged`, `BackupKeyError` or `FormatRefused`."""
-    with _opened(file, keys or keys_near(file), None) as (_, archive):
+    with _opened(file, _keys_for(file, keys), None) as (_, archive):
         return _manifest(archive, file, Manifest)
 
 
@@ -195,7 +196,7 @@ def unpack(file: Path, folder: Path, *, keys: Sequence[str] = ()) -> Manifest:
     ------
     BackupDamaged, FormatRefused, BackupError, BackupKeyError : the folder may hold some of the files
     """
-    keys = keys or keys_near(file)
+    keys = _keys_for(file, keys)
     with _opened(file, keys, folder) as (stream, archive):
         manifest = _manifest(archive, file, Manifest)
         parts = _require_parts(file, manifest)
@@ -204,6 +205,10 @@ def unpack(file: Path, folder: Path, *, keys: Sequence[str] = ()) -> Manifest:
         with _opened(part, keys, folder) as (stream, archive):
             _extract(stream, archive, _manifest(archive, part, Contents), part, folder)
     return manifest
+
+
+def _keys_for(file: Path, given: Sequence[str]) -> list[str]:
+    return with_sealed_keys(file.resolve().parent, given or keys_near(file))
 
 
 def _require_parts(file: Path, manifest: Manifest) -> list[Path]:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from identity.backups import encryption
-from identity.backups.encryption import NoKeyFits, NotDecrypted
+from identity.backups.encryption import NotDecrypted
 from market.backup import archive
 from market.backup.archive import ENCRYPTED_SUFFIX, FORMAT_WITHOUT_PARTS, SUFFIX, MarketDescription
 from market.backup.part_store import PartStore
@@ -51,7 +51,7 @@ def lost_parts(backups: Sequence[Path], store: PartStore, keys: Sequence[str]) -
 
 
 def is_whole(backup: Path, store: PartStore, keys: Sequence[str]) -> bool:
-    """Tell whether a backup and all its parts are there, and have no damage."""
+    """Tell whether a backup and all its parts are there, and have no damage. May raise `NoKeyFits`."""
     if not is_intact(backup, keys):
         return False
     if (parts := store.parts_of(backup)) is None:
@@ -59,10 +59,18 @@ def is_whole(backup: Path, store: PartStore, keys: Sequence[str]) -> bool:
     return all(map(store.whole_part, parts))
 
 
+def can_check(backup: Path, keys: Sequence[str]) -> bool:
+    """Tell whether a backup can be read, and is either unencrypted or encrypted to one of some keys."""
+    try:
+        return not encryption.is_encrypted(backup) or encryption.decrypted_start(backup, keys) is not None
+    except OSError:
+        return False
+
+
 def is_intact(file: Path, keys: Sequence[str]) -> bool:
     """Read a backup's own file to its end, and tell whether its checksums hold.
 
-    A file that is encrypted only to other keys cannot be checked, and counts as intact.
+    Raises `NoKeyFits` if the file is encrypted only to other keys. A damaged header can look the same.
     """
     try:
         with file.open("rb") as content, Path(os.devnull).open("wb") as nowhere:
@@ -74,8 +82,6 @@ def is_intact(file: Path, keys: Sequence[str]) -> bool:
                 with gzip.open(content) as stream:
                     while stream.read(archive.CHUNK_BYTES):
                         pass
-    except NoKeyFits:
-        return True
     except UNREADABLE:
         return False
     return True

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 from identity import files
 from identity.backups.encryption import public_key_of
-from identity.backups.recovery_code import RecoveryCode, stored_keys
+from identity.backups.recovery_code import TEMPORARY_KEYS, RecoveryCode, stored_keys, with_sealed_keys
 from market.backup import archive, databases, earlier, encryption, listing
 from market.backup.archive import ENCRYPTED_SUFFIX, SUFFIX, BackupError, Manifest, MarketDescription, Part
 from market.backup.listing import OF_RESIDENTS, Listing
@@ -115,8 +115,9 @@ def back_up(
         recipients = [recovery.ensure().public_key, *encrypt_to]
         if temporary_key := recovery.update_temporary_key(folder, is_wanted=not encrypt_to):
             recipients += map(public_key_of, stored_keys(temporary_key))
-        codes = stored_keys(recovery.key_file)
-        taken = _write(town, to, store, recipients, codes, monthly_parts=monthly_parts, tell=tell)
+        codes = with_sealed_keys(folder, stored_keys(recovery.key_file, *folder.glob(TEMPORARY_KEYS)))
+        fitting = [code for code in codes if public_key_of(code) in recipients]
+        taken = _write(town, to, store, recipients, fitting, monthly_parts=monthly_parts, tell=tell)
         warnings = [*taken.warnings, *_lost_parts(taken, store, codes)]
         deleted = []
         if not taken.problems:
@@ -124,7 +125,7 @@ def back_up(
             note_backup(
                 town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice, has_own_key=bool(encrypt_to)
             )
-            if codes:  # only then has the backup been read back
+            if fitting:  # only then has the backup been read back
                 delete_old_copies(town, backup_at_s=facts.made_at_s, warn=warnings.append)
             if keep is not None:
                 tell("earlier backups are checked")
@@ -165,7 +166,7 @@ def _write(
         tell("the copy is packed")
         parts = months.parts if months else []
         archive.pack(copy, Manifest.of(copy, facts, parts), packed, encrypt_to=recipients)
-        if not earlier.is_intact(packed, codes):
+        if codes and not (earlier.can_check(packed, codes) and earlier.is_intact(packed, codes)):
             raise BackupError(
                 "%(folder)s: does not return what was written to it; check its disk", folder=folder
             )
@@ -183,25 +184,34 @@ def prune(
 ) -> list[Path]:
     """Keep a market's `keep` newest whole backups; delete and return those that are older than all of them.
 
-    Only files with automatic names count. Monthly parts are deleted once no backup in the folder uses them.
+    Only files with automatic names count. A file that none of `codes` opens is neither counted nor deleted.
+    Monthly parts are deleted once no backup in the folder uses them.
     The caller must hold the locks of the market's backups and of its parts.
     """
     if not newest.file.exists():  # another program has moved or deleted it
         return []
     others = [file for file in earlier.own_backups(newest.file.parent, newest.facts) if file != newest.file]
-    whole, broken, old = [newest.file], [], []
-    for file in others:
-        if len(whole) == keep:
+    whole: list[Path] = []
+    broken, unchecked, old = [], [], []
+    for file in (newest.file, *others):
+        if not earlier.can_check(file, codes):
+            unchecked.append(file)
+        elif len(whole) == keep:
             old.append(file)
-        elif earlier.is_whole(file, store, codes):
+        elif file == newest.file or earlier.is_whole(file, store, codes):
             whole.append(file)
         else:
             broken.append(file)
     if broken:
         warn(f"--keep does not count these backups, because they are not whole: {_some_names(broken)}")
+    if unchecked:
+        warn(
+            "--keep neither counts nor deletes these backups, because no key here opens them: "
+            f"{_some_names(unchecked)}; check them with verify-backup"
+        )
     for file in old:
         file.unlink()
-    store.delete_unused([*whole, *broken], warn)
+    store.delete_unused([*whole, *broken, *unchecked], warn)
     return old
 
 

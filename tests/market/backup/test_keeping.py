@@ -69,6 +69,21 @@ def test_keep_counts_no_damaged_backup(town, backups, is_encrypted, damage):
     ]
 
 
+def test_a_backup_that_no_key_opens_is_neither_counted_nor_deleted(town, backups):
+    good, doubtful = [back_up(town, backups).file for _ in range(2)]
+    data = bytearray(doubtful.read_bytes())
+    place = data.index(b"-> X25519 ") + 20
+    data[place] = ord("B" if data[place] == ord("A") else "A")
+    doubtful.write_bytes(data)
+    third = back_up(town, backups, keep=2)
+    assert third.deleted == []
+    assert doubtful.name in third.warnings[0]
+    assert back_up(town, backups, keep=1).deleted == [third.file, good]
+
+    (town.keys / "backup.key").unlink()  # only the printout is left
+    assert back_up(town, backups, keep=1).deleted == []
+
+
 def test_a_backup_that_cannot_be_read_back_replaces_none(town, backups, monkeypatch):
     earlier, pack = back_up(town, backups).file, archive.pack
 

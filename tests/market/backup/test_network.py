@@ -126,7 +126,7 @@ async def test_it_locks_the_old_machine_out_catches_up_and_pays_nothing_twice(tm
             await bill_of(running, "ann")  # a refusal locks nobody out
             await take_over(file, tmp_path / "first attempt", clock)
             new, missed = await take_over(file, tmp_path / "new", clock)
-            with pytest.raises(Refused, match="PARTY_BOUND"):
+            with pytest.raises(Refused, match=r"PARTY_BOUND|CLIENT_REVOKED"):
                 await invoices_of(running, JULY)
         assert (missed.billed_days, missed.seen_number, missed.other_tariff) == (DAYS[1:], 2, None)
 

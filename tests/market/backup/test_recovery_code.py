@@ -1,19 +1,24 @@
 """Every backup is encrypted to the market's recovery code, and nobody is locked out of one."""
 
+import io
 import re
 import shutil
 
+import pyrage
 import pytest
 from typer.testing import CliRunner
 
+from identity import files
 from identity.backups.encryption import BackupKeyError, keys_in, new_key
 from identity.backups.recovery_code import RecoveryCode, stored_keys, typed_code
+from identity.backups.terminal import show_or_confirm
 from market.backup import archive
 from market.backup.encryption import make_key
 from market.backup.taking import back_up
 from market.backup.verifying import verify
 from market.storage.folder import Town
 from market.storage.last_backup import check_backup
+from tests.market.backup.support import decrypted
 from tests.market.service.town import make_town
 from tests.releases.shell import attempt, run
 from wattloom.cli import app
@@ -111,6 +116,41 @@ def test_an_upgraded_market_keeps_a_temporary_key_beside_its_backups_until_the_c
         verify(later.file, keys=copied)
 
 
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_a_later_code_seals_the_temporary_key_and_opens_its_backups(upgraded, backups, tmp_path, is_lost):
+    early = back_up(upgraded, backups).file
+    if is_lost:
+        (upgraded.keys / "backup.key").unlink()
+    code = RecoveryCode(upgraded.keys).create()
+    RecoveryCode(upgraded.keys).confirm(code)
+    assert stored_keys(*backups.iterdir()) == []
+    shutil.rmtree(upgraded.path)
+    assert typing(code, "restore", early, tmp_path / "new", "--take-over").exit_code == 0
+
+
+def test_a_code_in_lines_after_its_label_opens_an_armoured_backup(new, backups, tmp_path):
+    town, code = new
+    plain = decrypted(back_up(town, backups).file, code).read()
+    shutil.rmtree(town.path)
+    recipient = pyrage.x25519.Identity.from_str(code).to_public()
+    (file := tmp_path / "mailed.age").write_bytes(pyrage.encrypt(plain, [recipient], armored=True))
+    typed = f"Ihr Wiederherstellungscode\n\nrecovery code: {code[:40]}\r\n  {code[40:].lower()}\nKeep it safe"
+    files.write_new(tmp_path / "code.txt", typed.encode("utf-16"), mode=files.PRIVATE)
+    assert typing(typed, "verify-backup", file).exit_code == 0
+    run("market verify-backup --key", tmp_path / "code.txt", file)
+
+
+def test_a_terminal_asks_for_the_rest_of_a_short_code_and_again_after_a_mistake(new, monkeypatch, capsys):
+    town, code = new
+    typed = io.StringIO(f"{code[:50]}\n{code[51:]}QQ\n{code[:30]}\n{code[30:]}\n")
+    typed.isatty = lambda: True
+    monkeypatch.setattr("sys.stdin", typed)
+    show_or_confirm(RecoveryCode(town.keys), "recovery-code", confirm=True, new=False)
+    said = capsys.readouterr().err
+    assert (said.count("The rest of the code"), said.count("typing mistake")) == (2, 1)
+    assert not RecoveryCode(town.keys).awaits_confirmation()
+
+
 def test_a_market_that_is_restored_by_its_temporary_key_locks_nobody_out(upgraded, backups, tmp_path):
     early = back_up(upgraded, backups)
     shutil.rmtree(upgraded.path)
@@ -118,9 +158,10 @@ def test_a_market_that_is_restored_by_its_temporary_key_locks_nobody_out(upgrade
     town = Town(tmp_path / "new")
     later = back_up(town, backups)
     assert verify(later.file).organisation == "town"
-    RecoveryCode(town.keys).confirm(RecoveryCode(town.keys).show())
-    assert verify(back_up(town, backups).file, keys=RecoveryCode(town.keys).codes()).organisation == "town"
-    assert verify(early.file).organisation == "town"
+    RecoveryCode(town.keys).confirm(code := RecoveryCode(town.keys).show())
+    assert stored_keys(*backups.iterdir()) == []
+    for each in (early, later, back_up(town, backups)):
+        assert verify(each.file, keys=[code]).organisation == "town"
 
 
 def test_an_operator_with_an_own_key_gets_no_temporary_key_and_no_failing_check(upgraded, backups, tmp_path):
