@@ -29,7 +29,7 @@ from market.holds.errors import DeclarationRefused
 _LABEL: Final = b"wattloom/holds/declaration/v1"
 
 OLDEST_TERMS: Final = 26
-"""Maximum number of terms by which a seller's purse can be older than the buyer's purse. The ledger forgets a
+"""Maximum number of terms by which a seller's purse can differ from the buyer's purse. The ledger forgets a
 term after a year.
 """
 
@@ -137,11 +137,12 @@ def _statement(side: TradeSide, commitment: str, certificate: bytes) -> bytes:
 def _term_of(purse: str, said: Declaration) -> int:
     """Return the term of the purse that declares a trade.
 
-    A seller's purse may be from an earlier term than the buyer's purse, or from the next term.
+    A seller's purse may be from an earlier or a later term than the buyer's purse.
     """
     term = said.commitment.term
     organisation = organisation_of(purse)
-    terms = range(term + 1, max(term - OLDEST_TERMS, 0), -1) if said.side is TradeSide.SOLD else ()
+    near = range(max(term - OLDEST_TERMS, 0) + 1, term + OLDEST_TERMS)
+    terms = sorted(near, key=lambda each: abs(each - term)) if said.side is TradeSide.SOLD else ()
     return next((each for each in terms if purse_id(organisation, said.public_key, term=each) == purse), term)
 
 

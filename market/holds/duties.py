@@ -29,7 +29,7 @@ from chaincode.escrow.records import (
     Term,
     TermRef,
 )
-from identity.errors import IdentityRejected
+from identity.errors import IdentityRejected, KeyFileError
 from market.holds.across import Agreements
 from market.holds.database import DeclaredTrades
 from market.holds.folder import HoldFolder
@@ -134,7 +134,7 @@ class Duties:
         newest = await self._newest_term()
         if newest is not None:
             await self._begin_term(newest)
-            for number in range(max(1, newest.number - 1), newest.number + 1):
+            for number in range(await self._ledger.first_term(newest, at_least=2), newest.number + 1):
                 await self._read_sales(number)
                 await self._read_orders(number)
         async for event in self._client.events(height + 1, contract="escrow"):
@@ -174,9 +174,9 @@ class Duties:
             raise
 
     async def _begin_term(self, term: Term) -> None:
-        """Publish the keys that sign this term's purses, and delete commitments older than the last term."""
-        await asyncio.to_thread(self._tree.forget, first_term=term.number - 1)
-        await self._signed.forget(term.number)
+        """Publish the keys that sign this term's purses, and delete the commitments of ended terms."""
+        await asyncio.to_thread(self._tree.forget, first_term=await self._ledger.first_term(term, at_least=2))
+        await self._signed.forget(term)
         for amount_nano in self._amounts:
             key = await asyncio.to_thread(self._folder.make_series_key, term.number, amount_nano)
             series = await self._find_series(term.number, amount_nano)
@@ -236,7 +236,7 @@ class Duties:
         try:
             key = self._folder.series_key(order.term, order.amount_nano)
             signatures = [await asyncio.to_thread(key.blind_sign, each) for each in order.blinded]
-        except IdentityRejected as error:
+        except (IdentityRejected, KeyFileError) as error:  # a restore may have lost an earlier term's key
             log.warning("order not signed", order_id=ordered.order_id, reason=str(error))
             return
         signing = SignOrder(term=order.term, order_id=ordered.order_id, signatures=signatures)

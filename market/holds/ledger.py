@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from chaincode.api import NotFound
 from chaincode.api.records import organisation_of
+from chaincode.escrow.hold_nodes import TERM_S
 from chaincode.escrow.records import (
     Commitment,
     HoldRoot,
@@ -62,6 +63,17 @@ class LedgerViews:
                 "escrow:read_term", TermRef(number=number), whole(Term)
             )
         return self._terms[number]
+
+    async def first_term(self, newest: Term, *, at_least: int) -> int:
+        """Return the number of the oldest among some recent terms.
+
+        A change of members opens a term early, so this goes back as far as `at_least` regular terms would.
+        """
+        since_s = newest.starts_at_s - (at_least - 2) * TERM_S // 2
+        first = max(1, newest.number - at_least + 1)
+        while first > 1 and (await self.term(first - 1)).ends_at_s > since_s:
+            first -= 1
+        return first
 
     async def purse(self, commitment: Commitment, opening: Opening | None) -> PurseView:
         """Return a possibly cached view of a commitment's purse, including the amount of its opening.

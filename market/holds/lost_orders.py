@@ -23,6 +23,7 @@ from chaincode.escrow.records import (
     RestoreOrder,
     Series,
     SeriesRef,
+    Term,
 )
 from chaincode.escrow.statements import purpose_of
 from market.holds.database import DeclaredTrades, HoldDatabase, SqlBooks, orders
@@ -66,12 +67,13 @@ class SignedOrders:
         if own:
             await asyncio.to_thread(self._add, [(each, self._request(each)) for each in own])
 
-    async def forget(self, newest_term: int) -> None:
+    async def forget(self, newest: Term) -> None:
         """Delete the orders of old terms."""
+        first = await self._ledger.first_term(newest, at_least=KEPT_TERMS)
 
         def forget() -> None:
             with self._database.writing() as connection:
-                connection.execute(delete(orders).where(orders.c.term <= newest_term - KEPT_TERMS))
+                connection.execute(delete(orders).where(orders.c.term < first))
 
         await asyncio.to_thread(forget)
 

@@ -129,8 +129,11 @@ def _newest_terms(client: Client) -> list[Term]:
     terms = list[Term]()
     try:
         terms.append(client.evaluate("escrow:read_term", TermRef(), Term))
-        if terms[0].number > 1:
-            terms.append(client.evaluate("escrow:read_term", TermRef(number=terms[0].number - 1), Term))
+        for number in range(terms[0].number - 1, 0, -1):
+            earlier = client.evaluate("escrow:read_term", TermRef(number=number), Term)
+            if len(terms) > 1 and earlier.ends_at_s <= terms[0].starts_at_s:
+                break
+            terms.append(earlier)
     except Refused as refusal:
         if refusal.code != NotFound.code:
             raise

@@ -464,6 +464,8 @@ async def test_a_node_vouches_and_confirms_only_as_far_as_its_organisation_may_o
         "escrow:read_energy_owed": EnergyOwed(term=1, seller="vale", buyer="hills"),
     }
     hills = key("hills' node")
+    nodes = [SimpleNamespace(organisation="hills", public_key=hills.spki)]
+    answers["escrow:read_hold_nodes"] = SimpleNamespace(nodes=nodes)
 
     async def evaluate(function, *_):
         return answers[function]
@@ -471,12 +473,7 @@ async def test_a_node_vouches_and_confirms_only_as_far_as_its_organisation_may_o
     async def submit(_, owing):
         owed.append(owing.energy_wh)
 
-    async def term(_):
-        return SimpleNamespace(nodes=[SimpleNamespace(organisation="hills", public_key=hills.spki)])
-
-    ledger = SimpleNamespace(
-        client=SimpleNamespace(evaluate=evaluate, submit=submit), term=term, clock=REAL_TIME
-    )
+    ledger = SimpleNamespace(client=SimpleNamespace(evaluate=evaluate, submit=submit), clock=REAL_TIME)
     names = {f"{wh:064x}": wh for wh in (900, 12_000)}
     with closing(HoldDatabase(f"sqlite:///{tmp_path / 'hold.db'}")) as database:
         database.migrate()
