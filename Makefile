@@ -14,7 +14,7 @@ ALL_PACKAGES := $(VENV)/.locked
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help install engine services demo serve assess reproduce test test-long soak guards check docs bench loadtest generate lock sbom release clean
+.PHONY: help install engine services demo serve assess reproduce test test-long soak search guards check docs bench loadtest generate lock sbom release clean
 
 help:  ## show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 12
@@ -66,6 +66,9 @@ test-long: $(ALL_PACKAGES)  ## all other tests, which take hours; asks before it
 soak: $(ALL_PACKAGES) engine services  ## the tests that need root, which CI never runs: separate hosts, systemd and the container images
 	@bash tools/install_containers.sh
 	$(BIN)/python -m pytest -m soak --timeout 7200 $(PYTEST_ARGS)
+
+search: $(TEST_PACKAGES)  ## live through random months of small markets, and check every cent (MINUTES=10 sets the time, SEED=7 the first seed)
+	@$(BIN)/python -m tests.lives $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED))
 
 guards: $(TEST_PACKAGES)  ## list the guards on money whose removal fails no test (SINCE=main only changed files, FILES=PATH other code, RESUME=1 keeps earlier results)
 	@$(BIN)/python -m tools.guards $(FILES) $(if $(SINCE),--since $(SINCE)) $(if $(RESUME),--resume)

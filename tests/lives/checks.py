@@ -1,0 +1,144 @@
+"""What must be true after each step. A check's name is the `kind` of its `Fault`."""
+
+from collections import Counter
+
+from market.billing.home_tariffs import choice_on
+from tests.lives.model.bank import payments_in
+from tests.lives.model.bills import amounts_until
+from tests.lives.model.prices import Choice, Prices
+from tests.lives.model.street import DAY, days_from
+from tests.lives.outcomes import require
+from tests.lives.rig.portal import opened_portal, sees_home
+
+NANO_PER_WH = 10_000
+"""A price of one cent per kWh."""
+
+
+def note_opened_days(life):
+    """Check the prices of each day that the ledger has opened since the last call, and tell the model."""
+    street, service = life.street, life.market.service
+    for day in days_from(life.first_day, life.day(7)):
+        period = None if day in street.opened else service.call(service.market.period(day))
+        if period is not None:
+            rows = (period.shortfall_nano_per_wh, period.sharing.fee_nano_per_wh, period.surplus_nano_per_wh)
+            street.opened[day] = Prices(*(max(row) / NANO_PER_WH for row in rows))
+            if "opened_prices" not in life.without:
+                right = street.prices_to_open(day)
+                message = f"{day} has {street.opened[day]} instead of {right}"
+                require(street.opened[day] == right, "opened_prices", message)
+
+
+def home_prices(life):
+    """No day's prices change, unless an action has named that day or an earlier one."""
+    stored = life.market.tariff_choices()
+    for home in life.street.homes.values():
+        for day in days_from(home.first, min(home.last, life.day(50))):
+            choice = choice_on(stored[home.name], day)
+            feed_in = f"{choice.feed_in_cents_per_kwh.normalize():f}" if choice.feed_in_cents_per_kwh else ""
+            found = Choice(choice.name, feed_in, {True: "yes", False: "no"}.get(choice.shares, ""))
+            require(
+                found == home.choice(day),
+                "home_prices",
+                f"{home.name}, {day}: {found}, not {home.choice(day)}",
+            )
+
+
+def documents(life):
+    """An issued document never changes, and no number is left out."""
+    found = life.market.documents()
+    changed = [number for number, document in life.documents.items() if found.get(number) != document]
+    require(not changed, "documents", f"these documents have changed or are lost: {changed}")
+    require(set(found) == set(range(1, len(found) + 1)), "documents", f"the numbers are {sorted(found)}")
+    life.documents = found
+
+
+def bank_files(life):
+    """A new bank file collects and pays nothing twice, and uses each customer's present bank account."""
+    bank = life.bank
+    known = {each.message_id for each in bank.payments if not each.is_file_lost}
+    found = [payment for xml in life.market.bank_files() for payment in payments_in(xml)]
+    for payment in (each for each in found if each.message_id not in known):
+        bank.payments.append(payment)
+        home = life.street.homes[bank.owners[payment.iban]]
+        number = payment.invoice
+        require(home.name == life.documents[number].home, "bank_files", f"{payment} goes to another customer")
+        require(payment.iban == home.iban, "bank_files", f"{payment} uses a former bank account")
+        if payment.kind == "debit":
+            require(home.has_mandate, "bank_files", f"{payment} has no mandate")
+            collected = bank.expected_cents(each for each in bank.payments if each.invoice == number)
+            message = f"{collected} cents are collected for {life.documents[number]}"
+            require(collected <= life.documents[number].cents, "bank_files", message)
+        else:
+            owed = _invoiced_cents(life)[home.name] - bank.expected_cents(bank.payments_of(home.name))
+            require(owed <= 0, "bank_files", f"after {payment}, {home.name} owes {owed} cents")
+
+
+def _invoiced_cents(life):
+    cents = Counter()
+    for document in life.documents.values():
+        cents[document.home] += document.cents
+    return cents
+
+
+def accounts(life):
+    """Each customer's balance is what was invoiced, less what has gone through the bank."""
+    right = {home: cents - life.bank.counted_cents(home) for home, cents in _invoiced_cents(life).items()}
+    if life.is_news("accounts", (right, life.market.folder, len(life.bank.payments))):
+        found = {
+            each["homes"][0]: each["balance_cents"] for each in life.market.run("account", "--json").json
+        }
+        require(found == right, "accounts", f"the balances are {found}, not {right}")
+
+
+def control_sums(life):
+    """Invoices, the bank and the ledger agree in the market's own bookkeeping."""
+    booked = sum(each.is_booked for each in life.bank.payments)
+    if life.lacks_invoiced_bills:
+        return
+    if (
+        life.market.service
+        and life.documents
+        and life.is_news("sums", (len(life.documents), booked, life.market.folder))
+    ):
+        printed = life.market.run("bookkeeping", "--month", f"{life.today:%Y-%m}")
+        require(not printed.exit_code, "control_sums", printed)
+
+
+def amounts(life):
+    """With what the next invoice run would add, each home's documents come to the model's amount."""
+    if life.market.service is None or life.awaits_morning:
+        return
+    right = amounts_until(life.street, life.today.replace(day=1) - DAY)
+    found = _invoiced_cents(life)
+    found.subtract(life.other_cents)
+    if not _wrong_amounts(found, right) or not life.is_news("amounts", (right, found, life.market.folder)):
+        return
+    run = life.read("invoices", "--json", exit_codes=(0, 1)).json
+    for each in run["invoices"]:
+        found[each["home"]] += each["asked_cents"]
+    for each in run["small"]:
+        found[each["home"]] += each["cents"]
+    may_be_held = any(each.is_estimated for each in right.values())
+    require(may_be_held or not run["held"], "amounts", f"all readings are there, but: {run['held']}")
+    wrong = _wrong_amounts(found, right, but={each["home"] for each in run["held"]})
+    require(not wrong, "amounts", "; ".join(wrong))
+
+
+def _wrong_amounts(found, right, but=()):
+    return [
+        f"{home} is invoiced {found[home]} cents, not {right[home].cents:.1f}"
+        for home in sorted({*found, *right}.difference(but))
+        if abs(found[home] - right[home].cents) > right[home].tolerance_cents
+    ]
+
+
+def access(life):
+    """Whoever has lost access stays out."""
+    removed = sorted(life.removed_residents)
+    if removed and life.is_news("access", (removed, life.market.folder)):
+        with opened_portal(life.market) as app:
+            for name in removed:
+                require(not sees_home(app, name), "access", f"{name} was removed, but sees the home")
+
+
+AFTER_EACH_STEP = (documents, bank_files, home_prices, accounts, control_sums, amounts, access)

@@ -1,0 +1,1 @@
+"""Runs a real market in this process: its clock, its service, its commands and its pages."""
