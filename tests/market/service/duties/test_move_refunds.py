@@ -129,4 +129,4 @@ async def test_the_invoice_pays_the_refund_out_without_vat(tmp_path):
         _, later = await invoices_of(market, date(2024, 9, 5))  # the ledger holds it until the day closes
     first, last = [each for each in (*issued, *later) if each.home == "ann"][-2:]
     assert (first.invoice.total_cents, first.payment.due_cents) == (-144, 0)
-    assert (last.invoice.total_cents, last.payment.due_cents) == (0, -144)
+    assert (last.corrects, last.invoice.total_cents, last.payment.due_cents) == (first.number, -144, -144)
