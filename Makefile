@@ -14,7 +14,7 @@ ALL_PACKAGES := $(VENV)/.locked
 unexport PYTHONDONTWRITEBYTECODE
 
 .NOTPARALLEL:
-.PHONY: help install engine services demo serve assess reproduce test test-long soak search guards check docs bench loadtest generate lock sbom release clean
+.PHONY: help install engine services demo serve assess reproduce test test-long test-searches soak search guards check docs bench loadtest generate lock sbom release clean
 
 help:  ## show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 12
@@ -62,6 +62,10 @@ test: $(TEST_PACKAGES)  ## the quick tests, which need only Python
 test-long: $(ALL_PACKAGES)  ## all other tests, which take hours; asks before it installs servers and programs (YES=1 does not, RESUME=1 continues an interrupted run)
 	@$(BIN)/python tools/install_test_programs.py --engine --optional $(if $(YES),--yes)
 	@$(BIN)/python -m tools.run_tests --long $(if $(RESUME),--resume) $(PYTEST_ARGS)
+
+test-searches: $(ALL_PACKAGES)  ## the whole random searches, with new seeds; other runs do a quarter of each, with fixed seeds
+	@$(BIN)/python tools/install_test_programs.py --engine --optional $(if $(YES),--yes)
+	@$(BIN)/python -m tools.run_tests --long --searches $(PYTEST_ARGS)
 
 soak: $(ALL_PACKAGES) engine services  ## the tests that need root, which CI never runs: separate hosts, systemd and the container images
 	@bash tools/install_containers.sh

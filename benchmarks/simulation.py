@@ -10,12 +10,13 @@ from market.studies.benchmark import memory_mb
 
 CASES = (
     Setup(users=100, days=MAX_DAYS, form=Form.REQUEST),
+    Setup(users=100, days=MAX_DAYS, form=Form.BOOK),
     Setup(users=1_000, days=MAX_DAYS, form=Form.BOOK),
 )
 
 
 def run() -> list[dict[str, Any]]:
-    """Return one figure per form."""
+    """Return one figure per case, after checking that the case has conserved money and energy."""
     return [_measured(setup) for setup in CASES]
 
 
@@ -23,6 +24,10 @@ def _measured(setup: Setup) -> dict[str, Any]:
     cpu_s = time.process_time()
     found = run_study(setup, load_profiles(None, seed=setup.seed), load_prices())
     cpu_s = time.process_time() - cpu_s
+    served_kwh = found.used_kwh - found.needed_kwh
+    lost_kwh = found.generated_kwh - served_kwh - found.traded_kwh - found.fed_in_kwh - found.left_kwh
+    assert found.money_kept
+    assert abs(lost_kwh) < 1e-7 * setup.users
     calls = found.requests + found.offers
     return {
         "form": setup.form.value,

@@ -10,6 +10,7 @@ import pytest
 import structlog
 
 from network.engine_binary import EngineMissing, find_engine
+from tests.support import searches
 from tests.support.needs import missing
 from wattloom.processes import end_children_with_this_process
 
@@ -34,7 +35,10 @@ gc.set_threshold(20_000)
 
 # Hypothesis must not time tests, because a busy machine can stall any of them.
 hypothesis.settings.register_profile(
-    "untimed", deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+    "untimed",
+    deadline=None,
+    suppress_health_check=[hypothesis.HealthCheck.too_slow],
+    derandomize=not searches.IS_FULL,
 )
 hypothesis.settings.load_profile("untimed")
 

@@ -1,8 +1,10 @@
 """Divide the tests into lanes, and choose their order for a run that may not reach them all."""
 
 import hashlib
+import re
 import subprocess
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple, TypeVar
 
@@ -68,14 +70,14 @@ CHEAP_CPU_S = 3.0
 UNDIVIDED_LANE = "engines"
 """Its last tests look back on what all the others have done, so its cheap files stay with them."""
 
-TURNS = 8
-"""The optional tests are divided into this many turns, and each CI run begins with one of them.
+TURNS = 3
+"""The optional tests are divided into this many turns, and each CI run includes the next one whole."""
 
-A turn should take about half of the time that CI has for optional tests.
-"""
+CI_RUN_S = 54 * 60
+"""The least time that a CI run takes, because it goes on with other tests after its turn."""
 
 LONGEST_FILE_CPU_S = 500.0
-"""A quarter of a turn, because four processes share it. Split a file whose long tests take longer."""
+"""A longer file would keep one core busy after the others have finished. Split such a file."""
 
 UNMEASURED_CPU_S = 5.0
 """The time that is assumed for a file that was never measured. Most of these have only quick tests."""
@@ -91,6 +93,7 @@ class Group(NamedTuple):
     files: list[str]
     keyword: str = ""
     is_required: bool = False
+    is_in_turn: bool = False
 
 
 def files_in(paths: Iterable[str]) -> set[str]:
@@ -176,22 +179,21 @@ def divide_into_turns(groups: Sequence[Group], times_s: Mapping[str, float]) -> 
 
 
 def order_for_deadline(
-    groups: Sequence[Group], times_s: Mapping[str, float], changed_paths: Collection[str], commit: str
+    groups: Sequence[Group], times_s: Mapping[str, float], changed_paths: Collection[str], run_number: int
 ) -> list[Group]:
     """Return the required groups, one turn, the tests of the changed folders, and then all others.
 
-    The commit chooses the turn, so every file has the same chance, whatever has changed. It also decides with
-    which lane the later parts begin, and with which file each of their lanes begins.
+    Runs take the turns one after the other, whatever has changed. The run's number also decides with which
+    lane the later parts begin, and with which file each of their lanes begins.
     """
-    draw = int(hashlib.sha256(commit.encode()).hexdigest(), 16)
     always = [group for group in groups if group.is_required]
     optional = [group for group in groups if not group.is_required]
-    draw, turn_number = divmod(draw, TURNS)
+    draw, turn_number = divmod(run_number, TURNS)
     turn = divide_into_turns(optional, times_s)[turn_number]
     in_turn = {(group.name, file) for group in turn for file in group.files}
     changed_folders = {folder_of_tests(path) for path in changed_paths}
     recent, others = [], []
-    for name, files, keyword, _ in optional:
+    for name, files, keyword, *_ in optional:
         remaining = [file for file in files if (name, file) not in in_turn]
         near = [file for file in remaining if PurePosixPath(file).parent in changed_folders]
         far = [file for file in remaining if file not in near]
@@ -199,7 +201,7 @@ def order_for_deadline(
             recent.append(Group(f"{name}-changed", _rotated(near, draw), keyword))
         if far:
             others.append(Group(name, _rotated(far, draw), keyword))
-    first = [group._replace(name=f"{group.name}-turn") for group in turn]
+    first = [group._replace(name=f"{group.name}-turn", is_in_turn=True) for group in turn]
     return always + first + _rotated(recent, draw) + _rotated(others, draw)
 
 
@@ -218,6 +220,31 @@ def recent_changes() -> set[str]:
     newest_s = int(_git("log", "-1", "--format=%ct") or 0)
     committed = _git("log", f"--max-age={max(0, newest_s - RECENT_S)}", "--format=", "--name-only")
     return {*committed.split(), *_git("diff", "HEAD", "--name-only").split()}
+
+
+def count_submissions(commit_times_s: Iterable[int]) -> int:
+    """Return how many submissions a linear history has, by its pauses that are long enough for a CI run.
+
+    Git records no submissions, and CI keeps nothing between its runs. But work goes on only after the run.
+    """
+    times_s = sorted(commit_times_s)
+    return sum(later_s - earlier_s >= CI_RUN_S for earlier_s, later_s in pairwise(times_s))
+
+
+def commit_times_s() -> list[int]:
+    """Return the times of all commits; none outside a git clone."""
+    return [int(time_s) for time_s in _git("log", "--format=%ct").split()]
+
+
+def only_searches(groups: Sequence[Group]) -> list[Group]:
+    """Return the groups with only those files that have a random search."""
+    searching = re.compile(r"\b(hypothesis|searches|explore)\b")
+    reduced = []
+    for group in groups:
+        files = [file for file in group.files if searching.search((ROOT / file).read_text("utf-8"))]
+        if files:
+            reduced.append(group._replace(files=files))
+    return reduced
 
 
 def checked_out_version() -> str:

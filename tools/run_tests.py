@@ -10,6 +10,7 @@ import json
 import math
 import os
 import platform
+import secrets
 import shutil
 import subprocess
 import sys
@@ -24,13 +25,18 @@ from typing import Any, TextIO
 
 import pytest
 
+from tests.support.searches import SEED_VARIABLE
 from tools.cpu_times import format_times, load_times, merge_times
 from tools.lanes import (
     LANES,
+    TURNS,
     Group,
     checked_out_version,
+    commit_times_s,
+    count_submissions,
     group_by_lane,
     newest_stored_release,
+    only_searches,
     order_for_deadline,
     recent_changes,
     split_required,
@@ -39,8 +45,8 @@ from tools.lanes import (
 AT_ONCE = 4
 """Lanes that run at the same time. With more, tests that have deadlines starve on two cores."""
 
-GRACE_S = 300
-"""Required tests still start for this long after the deadline. If that is not enough, the run fails."""
+GRACE_S = 15 * 60
+"""Required tests and the turn still start for this long after the deadline, for the sake of slow machines."""
 
 MARKS = {False: "not long and not soak", True: "long and not soak"}
 MOST_EXPENSIVE = 30
@@ -220,10 +226,13 @@ def run_groups(
 ) -> Results:
     """Run the groups, and print the progress regularly.
 
-    Only required tests start after the Unix time `deadline_s`. With `resumes`, the tests that an earlier run
-    of this version has finished keep their results, even if they have failed.
+    Only required tests and the turn start after the Unix time `deadline_s`. With `resumes`, the tests that an
+    earlier run of this version has finished keep their results, even if they have failed.
     """
-    runs = [(group, arguments, deadline_s + GRACE_S if group.is_required else deadline_s) for group in groups]
+    runs = []
+    for group in groups:
+        grace_s = GRACE_S if group.is_required or group.is_in_turn else 0
+        runs.append((group, arguments, deadline_s + grace_s))
     if deadline_s < math.inf:  # this counts the tests of the groups that will never start
         everything = Group("count", [file for group in groups for file in group.files])
         runs.insert(0, (everything, [*arguments, "--collect-only", "-qq"], math.inf))
@@ -274,9 +283,19 @@ def main() -> int:
         metavar="UNIX_TIME",
         help="begin with the required tests, one turn and the changed folders, and stop at this time",
     )
+    parser.add_argument(
+        "--run-number",
+        type=int,
+        help="the number of this CI run, which chooses the turn; by default, the pauses in the history count",
+    )
+    parser.add_argument(
+        "--searches", action="store_true", help="run the whole random searches, with new seeds"
+    )
     options, for_pytest = parser.parse_known_args()
     if options.write_times and not options.long:
         parser.error("--write-times needs --long")
+    if options.write_times and options.searches:
+        parser.error("--write-times records the cost of ordinary runs, so leave out --searches")
     times_s = load_times() if options.long else {}
     lanes = LANES[options.long]
     chosen = options.lane or lanes
@@ -287,7 +306,14 @@ def main() -> int:
     if has_deadline and options.long:
         groups = split_required(groups, times_s, newest_stored_release())
     if has_deadline:
-        groups = order_for_deadline(groups, times_s, recent_changes(), checked_out_version())
+        run_number = options.run_number or count_submissions(commit_times_s())
+        print(f"Run {run_number} includes turn {run_number % TURNS + 1} of {TURNS}", flush=True)
+        groups = order_for_deadline(groups, times_s, recent_changes(), run_number)
+    if options.searches:
+        groups = only_searches(groups)
+        seed = os.environ.setdefault(SEED_VARIABLE, str(secrets.randbelow(10**9)))
+        print(f"To repeat these searches, set {SEED_VARIABLE}={seed}", flush=True)
+        for_pytest.append(f"--hypothesis-seed={seed}")
 
     kind = "long" if options.long else "quick"
     folder = Path("build") / f"tests-{kind}-{platform.python_version()}"

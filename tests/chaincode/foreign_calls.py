@@ -12,11 +12,14 @@ from msgspec import inspect
 
 from chaincode.api import Int64Array
 from chaincode.api.contract import Function
+from tests.support import searches
 
 
 def explore(check: Callable[[st.DataObject], None], *, examples: int = 2_000) -> None:
     """Call a check with so many draws; raise the simplest failure."""
-    unhurried = settings(max_examples=examples, deadline=None, suppress_health_check=list(HealthCheck))
+    unhurried = settings(
+        max_examples=searches.examples(examples), deadline=None, suppress_health_check=list(HealthCheck)
+    )
     unhurried(given(st.data())(check))()
 
 

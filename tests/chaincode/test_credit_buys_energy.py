@@ -28,6 +28,7 @@ from tests.chaincode.billed_street import (
 )
 from tests.chaincode.metering.world import HOUR_S, UTILITY
 from tests.chaincode.transactive.community import BANK
+from tests.support import searches
 
 CREDIT_NANO, DEBT_NANO = 10**13, 10**12
 """No home earns its way out of this debt, so all that it pays is credit."""
@@ -129,7 +130,7 @@ class ColludersUnderRules2(Colluders):
     rules_version, gain_cap = 2, None
 
 
-@pytest.mark.parametrize("examples", [8, pytest.param(2_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("examples", [8, pytest.param(searches.examples(2_000), marks=pytest.mark.long)])
 def test_colluding_homes_cash_out_no_credit(examples):
     unhurried = settings(max_examples=examples, stateful_step_count=20, deadline=None)
     run_state_machine_as_test(Colluders, settings=unhurried)

@@ -10,6 +10,7 @@ from chaincode.api.records import decode
 from chaincode.services.messages import Settled
 from tests.chaincode.greedy_town import BEGIN_S, DAY_S, GRID, MONEY_NANO, GreedyTown
 from tests.chaincode.services.world import FUNDS_NANO
+from tests.support import searches
 
 SETTLED_S = 8 * DAY_S
 """By then every deadline of the last day has passed."""
@@ -19,7 +20,7 @@ SETTLED_S = 8 * DAY_S
     ("seed", "days", "deeds"),
     [
         (1, 3, 300),
-        *(pytest.param(seed, 10, 2_000, marks=pytest.mark.long) for seed in range(2, 8)),
+        *(pytest.param(seed, 10, 2_000, marks=pytest.mark.long) for seed in searches.seeds(6, first=2)),
     ],
 )
 def test_greedy_homes_cannot_harm_honest_homes_or_their_utility(seed, days, deeds):

@@ -27,6 +27,7 @@ from tests.chaincode.escrow.world import (
     settlement,
     signing,
 )
+from tests.support import searches
 
 AUDITOR = caller("north.eye", "auditor")
 NAMES = ("a", "b", "c", "d")
@@ -128,7 +129,7 @@ class Bazaar(World):
 
 @pytest.mark.parametrize(
     ("seed", "deeds"),
-    [(1, 300), *(pytest.param(seed, 1_000, marks=pytest.mark.long) for seed in range(2, 6))],
+    [(1, 300), *(pytest.param(seed, 1_000, marks=pytest.mark.long) for seed in searches.seeds(4, first=2))],
 )
 def test_money_is_neither_made_nor_lost(seed, deeds):
     bazaar = Bazaar(Random(seed))

@@ -30,6 +30,7 @@ from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.second_order.homes import run_in_process
 from tests.market.agents.support import ANN, BATTERY, CALENDAR, SUN_WH, at, ledger  # noqa: F401
+from tests.support import searches
 from wattloom.form import WrongField
 
 USUAL = {"battery": BATTERY, "car": HomeCar(), "heat_pump": HeatPump()}
@@ -105,7 +106,7 @@ def test_no_model_changes_what_a_neighbours_devices_are_told(ledger, monkeypatch
         monkeypatch.setattr(bounds, "_require", lambda *_: None)
     alone = ticked(batch(ledger))[0].devices.sent
 
-    @settings(max_examples=400, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
+    @settings(max_examples=searches.examples(400), deadline=None, suppress_health_check=list(HealthCheck))
     @given(models())
     @example(bob(battery=TINY))
     @example(bob(heat_pump=HeatPump(low_c=25, high_c=20)))

@@ -15,6 +15,7 @@ from market.devices.settings import DevicesSettings, EvccSettings
 from market.households.household import HomeBattery, Household
 from tests.market.devices.evcc_stand_in import running_evcc
 from tests.market.devices.simulated_makes import GRID, RESERVE_WH, STEP_S, SimulatedHome, Sonnen, Sungrow
+from tests.support import searches
 
 HOUR_S = 3_600
 RELEASED_WITHIN_S = 300
@@ -92,7 +93,7 @@ def live_an_hour(home, chance):
 
 @pytest.mark.parametrize("make", [Sungrow, Sonnen])
 def test_no_battery_in_home_assistant_stays_forced_or_passes_its_reserve(tmp_path, monkeypatch, make):
-    seeds, broken, discharged_s = range(300), {}, 0
+    seeds, broken, discharged_s = searches.seeds(300), {}, 0
     for seed in seeds:
         (folder := tmp_path / str(seed)).mkdir()
         broken[seed], seconds = live_an_hour(SimulatedHome(make(), folder, monkeypatch), random.Random(seed))
@@ -105,7 +106,7 @@ def test_no_battery_in_evcc_stays_forced(tmp_path):
     household = Household(
         home="anna", meter="1", battery=HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
     )
-    seeds, forced, steered = range(200), [], 0
+    seeds, forced, steered = searches.seeds(200), [], 0
     for seed in seeds:
         chance = random.Random(seed)
         (folder := tmp_path / str(seed)).mkdir()

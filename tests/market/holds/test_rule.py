@@ -30,6 +30,7 @@ from market.holds import rule as rules
 from market.holds.errors import NotCovered
 from market.holds.rule import BookEntry, Conflict, Holder, Lacking
 from tests.chaincode.escrow.world import CHAIN, ORGANISATIONS
+from tests.support import searches
 
 HONEST, LIAR = (0, 1, 2), 3
 PAIRS = ((0, 1), (0, 2), (1, 2))
@@ -245,11 +246,11 @@ class HonestPayer(Town):
             self.hold(node, stolen, [], self.ledger)
 
 
-def search(machine, examples):
+def search(machine, examples, *, derandomize=True):
     options = settings(
         max_examples=examples,
         stateful_step_count=30,
-        derandomize=True,
+        derandomize=derandomize,
         database=None,
         deadline=None,
         phases=[Phase.generate],
@@ -259,7 +260,7 @@ def search(machine, examples):
 
 @pytest.mark.parametrize("payer", [GreedyPayer, HonestPayer])
 def test_no_money_is_promised_twice_or_held_for_ever(payer):
-    search(payer, examples=5_000)
+    search(payer, examples=searches.examples(5_000), derandomize=not searches.IS_FULL)
 
 
 def sign_anyway(self, wanted, before, *, hold=Holder.hold, **known):

@@ -32,6 +32,7 @@ from tests.market.meter_files.standards import mscons_samples, samples
 from tests.market.office.customers.member_list import MEMBERS
 from tests.market.tariffs import spot_samples
 from tests.market.tariffs.price_answers import AWATTAR, ENERGY_CHARTS, XML
+from tests.support import searches
 from wattloom.errors import WattloomError
 
 WORDS = (
@@ -147,7 +148,7 @@ def test_a_damaged_file_is_read_or_refused(tmp_path, kind):
     (read, good), file, bugs = GOOD[kind], tmp_path / "ann.txt", {}
     file.write_bytes(good := good if isinstance(good, bytes) else good.encode())
     assert read(file)
-    for seed in range(2_000):
+    for seed in searches.seeds(2_000):
         file.write_bytes(damaged(good, random.Random(seed)))
         try:
             with suppress(WattloomError):

@@ -23,6 +23,7 @@ from tests.market.portal.browsers import running_portal
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.support import files_with, signed_in
 from tests.market.service.town import FIRST, write_readings
+from tests.support import searches
 
 pytestmark = pytest.mark.long
 
@@ -184,7 +185,8 @@ def test_generated_requests_get_only_the_answers_that_the_description_promises(o
     with running_portal(office.portal, lambda: 0) as address:
         command = [Path(sys.executable).with_name("schemathesis"), "run", f"{address}/api/v1/openapi.json"]
         command += ["--header", f"Authorization: Bearer {token}", "--checks", checks, "--phases", "fuzzing"]
-        command += ["--seed", "1", "--max-examples", "200", "--request-timeout", "300"]
+        command += ["--seed", str(searches.SEED + 1), "--max-examples", str(searches.examples(200))]
+        command += ["--request-timeout", "300"]
         command += ["--suppress-health-check", "all"]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -35,11 +35,10 @@ SHORTFALL = Day(slots_per_hour=4, order_kwh=1, private_kwh=2)
 
 AN_HOUR = pytest.mark.timeout(3_600)
 FORMS = [
-    pytest.param(Day(slots_per_hour=1, order_kwh=2, private_kwh=1), None, True, id="hours", marks=AN_HOUR),
-    pytest.param(SHORTFALL, "east-1", True, id="quarter-hours"),
-    pytest.param(SHORTFALL, "east-1", False, id="quarter-hours-one-by-one", marks=AN_HOUR),
+    pytest.param(Day(slots_per_hour=1, order_kwh=2, private_kwh=1), None, id="hours", marks=AN_HOUR),
+    pytest.param(SHORTFALL, "east-1", id="quarter-hours"),
 ]
-"""The day, a validator to stop, and whether the clock jumps over the slots in which nothing is traded."""
+"""The day, and a validator to stop."""
 
 
 def at(hour, days=0):
@@ -144,10 +143,8 @@ def require_planned_on_ledger(staff):
 
 
 @pytest.mark.usefixtures("engine_program")
-@pytest.mark.parametrize(("day", "stopped", "jumps"), FORMS)
-def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculation(
-    tmp_path, day, stopped, jumps
-):
+@pytest.mark.parametrize(("day", "stopped"), FORMS)
+def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculation(tmp_path, day, stopped):
     (data := tmp_path / "homes.csv").write_text(day.meter_file())
     tariffs = {name: tmp_path / f"{name}.yaml" for name in ("north", "east")}
     for file, prices in zip(tariffs.values(), (NORTH, EAST), strict=True):
@@ -160,9 +157,8 @@ def test_invoices_and_statement_of_an_order_and_a_private_trade_equal_a_calculat
         together, wait = market.together, market.wait
 
         def live_until(until_s, only=None):
-            """Let time pass; if the clock jumps first, the markets catch up, which needs few blocks."""
-            if jumps:
-                wait(together.clock.wait_until(until_s))
+            """Let time pass; the clock jumps first and the markets catch up, which needs few blocks."""
+            wait(together.clock.wait_until(until_s))
             wait(together.run_until(until_s, only=only))
 
         wait(give_money(together.markets[1], HOME, 10 * 10**9))

@@ -48,6 +48,7 @@ from tests.market.portal.price_forms import confirm, portal_of, preview_correcti
 from tests.market.portal.support import PASSWORD, signed_in
 from tests.market.service.on_demand_town import town  # noqa: F401 - fixture
 from tests.market.service.town import start_s
+from tests.support import searches
 from wattloom.health import State
 
 pytestmark = pytest.mark.long
@@ -490,7 +491,9 @@ def random_actions(building, pick):
     return actions
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 6))])
+@pytest.mark.parametrize(
+    "seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in searches.seeds(5, first=1))]
+)
 def test_one_clerk_with_all_permissions_gets_no_more_than_the_limit_to_any_iban(building, seed):
     pick = random.Random(seed).choice
     if seed % 2:

@@ -14,6 +14,7 @@ from market.second_order.questions import DEFAULT_SETTINGS, Breakdown, QuestionK
 from market.studies.admm import repair
 from market.studies.papers.models import MODELS
 from tests.market.second_order.in_process import SLOTS, community, optimum
+from tests.support import searches
 
 PRICE = np.linspace(0.1, 0.3, SLOTS)
 NOTHING = np.zeros(SLOTS)
@@ -107,7 +108,7 @@ def test_trades_of_random_communities_are_optimal(model, seed):
 
 
 @pytest.mark.parametrize("model", MODELS)
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=searches.examples(60), deadline=None)
 @given(seed=st.integers(1, 10**6), homes=st.integers(2, 12), slots=st.sampled_from([4, 24, 30, 48]))
 def test_trades_of_many_random_communities_are_optimal(model, seed, homes, slots):
     check_optimal(community(model, homes=homes, slots=slots, seed=seed))

@@ -21,6 +21,7 @@ from market.transactive.terms import offered_terms
 from market.units import to_pico
 from tests.market.homes.samples import home, prosumer
 from tests.market.second_order import samples
+from tests.support import searches
 
 TOLERANCE = 1e-6
 NO_TRADE_RHO = 10**13
@@ -46,7 +47,7 @@ def test_both_forms_end_at_the_central_optimum(form, model, seed, homes):
 
 @pytest.mark.parametrize("form", Form)
 @pytest.mark.parametrize("model", MODELS)
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=searches.examples(60), deadline=None)
 @given(seed=st.integers(0, 10**6), homes=st.integers(2, 10), slots=st.sampled_from([1, 12, 24, 48]))
 def test_both_forms_end_at_the_central_optimum_of_many_communities(form, model, seed, homes, slots):
     check_ends_at_the_optimum(random_community(model, homes=homes, slots=slots, seed=seed), form)

@@ -6,6 +6,7 @@ import signal
 import pytest
 
 from tests.network.crash.trial import REPOSITORY
+from tests.support import searches
 
 MOST_ACKS = 160
 LONGEST_DELAY_S = 0.05
@@ -36,7 +37,7 @@ def test_a_ledger_killed_at_random_instants_loses_nothing(make_trial):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(2, 6))
+@pytest.mark.parametrize("seed", searches.seeds(4, first=2))
 def test_a_ledger_killed_a_hundred_times_loses_nothing(make_trial, seed):
     trial = make_trial(seed)
     kill_at_random(trial, kills=30)
@@ -44,7 +45,7 @@ def test_a_ledger_killed_a_hundred_times_loses_nothing(make_trial, seed):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(10, 26))
+@pytest.mark.parametrize("seed", searches.seeds(16, first=10))
 def test_a_ledger_killed_in_each_stage_of_a_commit_loses_nothing(make_trial, seed):
     trial = make_trial(seed)
     for point in POINTS:

@@ -13,6 +13,7 @@ from network.solo.sequencer import SoloEngine
 from network.solo.verify import verify_ledger
 from tests.network.crash.storage import Disk
 from tests.network.crash.trial import REPOSITORY
+from tests.support import searches
 
 
 @pytest.fixture
@@ -46,7 +47,7 @@ def lose_power(trial, make_disk, *options, kill_at=None, reorderings=1):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(20, 30))
+@pytest.mark.parametrize("seed", searches.seeds(10, first=20))
 def test_what_is_acknowledged_survives_the_loss_of_all_that_was_not_synced(make_trial, make_disk, seed):
     trial = make_trial(seed)
     lose_power(trial, make_disk, reorderings=3)

@@ -10,6 +10,7 @@ import pytest
 
 from tests.network.faults.load import End, Load
 from tests.network.faults.nodes import Node
+from tests.support import searches
 
 LONGEST_CALM_S = 1.5
 
@@ -61,7 +62,7 @@ def test_validators_killed_at_random_instants_lose_nothing(network, examiner):
     assert load.ended(End.COMMITTED)
 
 
-@pytest.mark.parametrize("seed", range(2, 6))
+@pytest.mark.parametrize("seed", searches.seeds(4, first=2))
 def test_validators_killed_fifty_times_lose_nothing(network, examiner, seed):
     load = kill_at_random(network, examiner, kills=50, seed=seed, restart=Node.fork)
     assert len(load.sent) > 250

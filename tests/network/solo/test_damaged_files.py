@@ -12,6 +12,7 @@ import pytest
 from network.solo.folder import LedgerFolder
 from tests.network.community import Community
 from tests.network.solo.day import make_day
+from tests.support import searches
 
 pytestmark = pytest.mark.long
 
@@ -54,7 +55,7 @@ def used_bytes(folder: LedgerFolder):
 
 
 def flips_are_never_called_clean(day, *, count):
-    draw = random.Random(count)
+    draw = random.Random(searches.SEED + count)
     flips = [(at, draw.randrange(8)) for at in draw.sample(used_bytes(day), k=count)]
     found = Counter(judge(day, flips))
     assert "different" not in found, found
@@ -67,7 +68,7 @@ def test_flipped_bits_of_the_data_file_are_never_called_clean(day):
 
 @pytest.mark.long
 def test_thousands_of_flipped_bits_of_the_data_file_are_never_called_clean(day):
-    flips_are_never_called_clean(day, count=5_000)
+    flips_are_never_called_clean(day, count=searches.examples(5_000))
 
 
 def test_a_flip_in_the_head_of_the_data_file_is_an_error_or_gives_an_earlier_end_of_the_chain(day):

@@ -11,10 +11,11 @@ from market.meter_files.meter_file import read_meter_file
 from market.meter_files.meter_table.layouts import built_in
 from market.meter_files.tables.table import DataError
 from tests.market.meter_files.layouts import FORMS, community, tables_of, write_community
+from tests.support import searches
 
 SEEDS = [
     range(1),
-    pytest.param(range(1, 40), marks=pytest.mark.long),
+    pytest.param(searches.seeds(39, first=1), marks=pytest.mark.long),
 ]
 
 

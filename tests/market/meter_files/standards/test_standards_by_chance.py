@@ -20,10 +20,11 @@ from tests.market.meter_files.standards.samples import (
     totals,
     usage_point,
 )
+from tests.support import searches
 
 SEEDS = [
     range(30),
-    pytest.param(range(30, 400), marks=pytest.mark.long),
+    pytest.param(searches.seeds(370, first=30), marks=pytest.mark.long),
 ]
 
 

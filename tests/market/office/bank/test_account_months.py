@@ -14,6 +14,7 @@ import pytest
 
 from tests.market.office.bank import account_model
 from tests.market.office.bank.account_events import EVENTS, Months
+from tests.support import searches
 
 SEED, STEPS = 17, 80
 
@@ -39,7 +40,7 @@ async def test_months_with_every_event_come_out_as_the_model_says(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", searches.seeds(6))
 async def test_random_months_come_out_as_the_model_says(tmp_path, seed):
     months = Months(tmp_path, random.Random(seed).choice)
     async with months.stack:

@@ -99,15 +99,6 @@ def test_results_do_not_depend_on_what_a_ledger_in_memory_forgets(monkeypatch):
 
 
 @FORMS
-def test_a_month_of_a_hundred_users_is_conserved(form):
-    found = outcome(form=form, users=100, days=30)
-    served_kwh = found.used_kwh - found.needed_kwh
-    left = found.generated_kwh - served_kwh - found.traded_kwh - found.fed_in_kwh - found.left_kwh
-    assert found.money_kept
-    assert abs(left) < 1e-5
-
-
-@FORMS
 def test_a_solo_ledger_of_twenty_users_comes_to_the_same(form, tmp_path):
     with open_solo_ledger(tmp_path / "ledger") as ledger:
         found = outcome(ledger, form=form, users=20, strategy=StrategyName.LEARNING)

@@ -19,6 +19,7 @@ from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.verify import verify_ledger
 from tests.market.meter_files.samples import SHARED, needs_shared_data
 from tests.market.transactive.marketplace import small_community
+from tests.support import searches
 
 
 def silent(_):
@@ -127,7 +128,7 @@ def test_a_day_on_a_folder_in_use_is_refused_before_anything_is_written(tmp_path
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.parametrize("seed", searches.seeds(8, first=1))
 def test_every_check_holds_on_many_communities(tmp_path, seed):
     community = small_community(homes=10, slots=24, seed=seed)
     day = run_day(community, tmp_path / "ledger", tell=silent, progress=silent)

@@ -27,6 +27,7 @@ from tests.market.meter_files.samples import (
     write,
     write_pair,
 )
+from tests.support import searches
 
 DEVICES = {
     "hvac-2020": {"must_run", "hvac", "pv", "wind"},
@@ -100,7 +101,7 @@ def test_every_home_of_a_random_community_can_live_alone(model, seed, horizon):
     assert all(np.isfinite(plan.objective) for plan in plans)
 
 
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=searches.examples(400), deadline=None)
 @given(models, seeds, st.integers(1, 168), st.sampled_from([900, 1800, 3600]))
 def test_every_home_of_many_random_communities_can_live_alone(model, seed, slots, slot_s):
     live_alone(random_community(model, homes=4, slots=slots, seed=seed, slot_s=slot_s))
