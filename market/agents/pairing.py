@@ -125,7 +125,7 @@ class HomeEquipment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MovedEquipment(HomeEquipment, frozen=True, kw_only=True):
-    """Equipment on its way, with the choice for heating where release 0.10.0 sends and expects it."""
+    """Equipment on its way, with the choice for heating where agents of release 0.11.0 send and expect it."""
 
     preferred_c: Annotated[float, Meta(ge=5, le=30)] | UnsetType = UNSET
     comfort: Comfort | UnsetType = UNSET

@@ -11,10 +11,6 @@ REFUSALS: Final = {
     "UNCHECKED": Message(
         "the portal cannot check this key while the ledger does not answer; try again later"
     ),
-    "TOO_OLD": Message(
-        "this agent is too old for its market and gets no more bills, but it goes on "
-        "steering your home: install the newest release of Wattloom"
-    ),
     "NO_MANDATE": Message(
         "this key is revoked or has expired, or the home has left the market; to let it "
         "trade again, open Home, Keys in the portal"

@@ -15,7 +15,6 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from chaincode.api.versions import SERVERS_PUBLISHED
 from chaincode.existence.records import Received
 from chaincode.registry.servers import MemberServers, PageOfServers
 from identity import files
@@ -292,7 +291,7 @@ class _MeterProcess:
             steps: list[Callable[[], object]] = [partial(meter.enlist, epochs, client)]
             steps += [partial(meter.certify, each, client, self._services[0], now_s=now_s) for each in epochs]
             steps += [partial(meter.witness, epochs, client, each) for each in self._services]
-            if meter.is_witness(epochs) and ledger.rules_version >= SERVERS_PUBLISHED:
+            if meter.is_witness(epochs):
                 for service in self._other_services(client, parse(self._identity.certificate).organisation):
                     steps.append(partial(meter.witness, epochs, client, stack.enter_context(service)))
             for step in steps:

@@ -8,7 +8,7 @@ from typing import Final
 
 from wattloom.messages import Message
 
-MIN_RULES: Final = 8
+MIN_RULES: Final = 9
 
 
 def missing_vote(rules_version: int) -> Message | None:

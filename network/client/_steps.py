@@ -614,7 +614,7 @@ class ClientSteps:
     ) -> Steps[wire.EvaluateResponse]:
         def signed() -> Steps[Message]:
             query = yield from self._signed(function, arguments, 60, introduce=introduce)
-            return wire.EvaluateRequest(transaction=query.raw, wants_dropped=True)
+            return wire.EvaluateRequest(transaction=query.raw)
 
         return (yield from self._ask_signed("Evaluate", signed, wire.EvaluateResponse, budget))
 

@@ -89,24 +89,20 @@ class EvaluateRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     TRANSACTION_FIELD_NUMBER: _builtins.int
-    WANTS_DROPPED_FIELD_NUMBER: _builtins.int
     UNLESS_STALLED_FIELD_NUMBER: _builtins.int
     transaction: _builtins.bytes
     """an encoded wattloom.v1.Transaction that names a query"""
-    wants_dropped: _builtins.bool
-    """Set this for gateways of release 0.10.0, which may leave out dropped records without it. Later ones ignore it."""
     unless_stalled: _builtins.bool
     """see the service"""
     def __init__(
         self,
         *,
         transaction: _builtins.bytes = ...,
-        wants_dropped: _builtins.bool = ...,
         unless_stalled: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction", b"transaction", "unless_stalled", b"unless_stalled", "wants_dropped", b"wants_dropped"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction", b"transaction", "unless_stalled", b"unless_stalled"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

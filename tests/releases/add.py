@@ -14,7 +14,15 @@ from pathlib import Path
 
 from chaincode.installed import RULES
 from tests.identity.postgres import running_postgres
-from tests.releases import looks, making, making_changes, making_consortia, making_markets, vectors
+from tests.releases import (
+    looks,
+    making,
+    making_changes,
+    making_consortia,
+    making_markets,
+    making_tariffs,
+    vectors,
+)
 from tests.releases.shell import HERE, pack
 
 ROOT = HERE.parents[1]
@@ -56,6 +64,7 @@ def main(commit):
     if (out / "stored.tar.xz").exists():
         sys.exit(f"{out} exists: a release is recorded once")
     stored.mkdir(parents=True, exist_ok=True)
+    store(stored, "tariffs", making_tariffs.tariffs, looks.tariffs)
     store(stored, "town", making.town, looks.town)
     store(stored, "valley", making.valley, looks.valley)
     store(stored, "network", making.network, looks.network)

@@ -28,6 +28,7 @@ RULES_OF_RELEASE = {
     "9667574": 7,
     "7e38522": 8,
     "83d02a5": 8,
+    "2cc8c31": 9,
 }
 """The releases, the oldest first, and the newest rules that each knows."""
 

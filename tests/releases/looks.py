@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import json
 import os
+import sqlite3
 import subprocess
 import sys
 from contextlib import closing, contextmanager
@@ -157,6 +158,28 @@ def parts():
             "documents": documents(Path(f"{name}-town/invoices")),
         }
     return found
+
+
+def tariffs():
+    found = {"market": _priced_homes("town"), "proof": proof()}
+    # The old folder is gone, as after the loss of the machine.
+    Path("town").rename("lost")
+    Path("code.txt").chmod(0o600)
+    run("market restore town.tar.gz.age restored --take-over --last-invoice 4 --key code.txt")
+    return found | {"restored": _priced_homes("restored")}
+
+
+def _priced_homes(folder):
+    town = Town(Path(folder))
+    invoices = read_issued(town.invoices)
+    with closing(sqlite3.connect(town.path / "servers/hold-node/hold.db")) as hold_node:
+        [(orders,)] = hold_node.execute("SELECT count(*) FROM orders")
+    return {
+        "bills": ask(f"market bills {folder} --month 2024-06"),
+        "invoices": {each.home: each.asked_cents for each in invoices},
+        "documents": documents(town.invoices),
+        "orders of purses": orders,
+    }
 
 
 def late():

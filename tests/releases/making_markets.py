@@ -28,12 +28,13 @@ from market.service.duties.archive import archive_days
 from market.service.views import keeping_views
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
+from market.storage.proofs import prove_bills
 from tests.market.home_app.alone.price_source import running_price_source
 from tests.market.home_app.harness import AgentProgram, fast_town, install_simulated_link
 from tests.market.service.duties.support import wait_for
 from tests.market.service.town import morning_after, opened, start_s, write_registers
 from tests.market.simulation.replay.days import JUNE, TARIFF
-from tests.market.storage.support import prove
+from tests.market.storage.support import endpoint_of
 from tests.releases import making
 from tests.releases.looks import PEER_SLOTS, TWO_WAY_DAY, documents, raw_answer
 from tests.releases.shell import run, serving
@@ -57,13 +58,13 @@ def office():
         run("market statement town --write", *sorted(Path("town-desk").glob("statement-*.xml")))
         run("market proof town --home home0001 --period 2026-04 --to proof.json")
         RecoveryCode(Path("town/keys")).confirm(run("market recovery-code town"))
-        with _on_another_machine():
+        with on_another_machine():
             run("market backup town --to town.tar.gz")
     shutil.rmtree("town/run")
     assert list(Path("town/invoices/bank").glob("booked-*.json"))
 
 
-def _on_another_machine():
+def on_another_machine():
     """Keep this machine's name and folders out of the backups that are made in the context."""
     elsewhere = {"host": "old-server", "folder": "/srv/wattloom/town"}
     return patch.object(
@@ -77,7 +78,7 @@ def parts():
     public_key = re.search(r"age1\w+", run("market backup-key backup.key"))[0]
     for folder in ("plain", "encrypted"):
         Path(folder).mkdir()
-    with _on_another_machine():
+    with on_another_machine():
         run("market backup town --to plain --monthly-parts")
         run("market backup town --to encrypted --monthly-parts --encrypt-to", public_key)
     Path("documents.json").write_text(json.dumps(documents(Path("town/invoices"))))
@@ -130,7 +131,10 @@ async def _archive(town, clock):
         await wait_for(market, ArchivePhase.DROPPED, making.TRADED_DAYS)
         async with keeping_views(market) as keeper:
             await keeper.caught_up()
-        Path("proof.json").write_bytes(encode(await prove(market, "home0002")))
+        # The market has also billed the days that it has missed, and a proof covers at most a month.
+        traded = market.records.statements(0, 2**40, home="home0002")[: making.TRADED_DAYS]
+        proof = await asyncio.to_thread(prove_bills, town, endpoint_of(market), traded)
+        Path("proof.json").write_bytes(encode(proof))
 
 
 def peers():

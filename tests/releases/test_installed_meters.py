@@ -32,7 +32,6 @@ QUICK = (
     "import {} as module; module.ROUND_S = module.REPORTS_EVERY_S = 1; from wattloom.cli import main; main()"
 )
 METER, SERVICE = "market.home_app.meter_process", "market.service.meters.service"
-OLD_METER = "market.at_home.meter_process"
 
 
 def set_up(today, folder, mqtt_port):
@@ -53,9 +52,7 @@ def set_up(today, folder, mqtt_port):
         file.write_text(f'{file.read_text()}port = {mqtt_port}\nsecurity = "none"\n')
 
 
-def test_an_old_meter_signs_days_and_witnesses_and_the_operator_is_told_to_upgrade_it(
-    tmp_path, last_release, monkeypatch
-):
+def test_an_old_meter_signs_days_witnesses_and_is_ready_for_receipts(tmp_path, last_release, monkeypatch):
     clock = SharedClock(tmp_path)
     today, old = Installation(ROOT, clock), Installation(last_release, clock)
     mosquitto = Mosquitto(tmp_path / "mosquitto")
@@ -66,7 +63,7 @@ def test_an_old_meter_signs_days_and_witnesses_and_the_operator_is_told_to_upgra
         mosquitto.start()
         for installation, module, line in (
             (today, SERVICE, "market serve town"),
-            (old, OLD_METER, "meter run meters/old"),
+            (old, METER, "meter run meters/old"),
             (today, METER, "meter run meters/ann"),
             (today, METER, "meter run meters/bob"),
         ):
@@ -119,13 +116,9 @@ def test_an_old_meter_signs_days_and_witnesses_and_the_operator_is_told_to_upgra
         eventually(lambda: tally().published == 3)
         move_past(epoch.starts_at_s)
         ready = Readiness(ReceiptState.READY)
-        eventually(lambda: states() == {"old": Readiness(ReceiptState.UNHEARD), "ann": ready, "bob": ready})
+        eventually(lambda: states() == {"old": ready, "ann": ready, "bob": ready})
 
         monkeypatch.setattr("market.service.health.receipt_checks.offers_private_trades", lambda _: True)
         moment = CheckMoment(town, int(clock.now_s()), True, None, None)
         stopped, receipts = check_receipts(moment, records, records.households())
-    assert (stopped.state, receipts.state) == ("ok", "warning")
-    assert receipts.sentence == (
-        "2 of 3 meters can sign receipts; the meters of old have never fetched requests for receipts; "
-        "upgrade Wattloom on them if it is 0.10.0 or older, and start them again"
-    )
+    assert (stopped.state, receipts.state) == ("ok", "ok")

@@ -291,7 +291,7 @@ def test_the_old_programs_have_run_the_code_of_the_release(seen):
     """`loaded` has refused each file from elsewhere."""
     assert {
         "market/service/serving.py",
-        "market/at_home/run.py",
+        "market/home_app/run.py",
         "network/client/_sync.py",
     } <= seen.old_files
 

@@ -148,7 +148,13 @@ def new_markets_cents(kind):
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("release", "part", "kind"),
-    [("71083aa", "town", "sharing"), ("83d02a5", "town", "sharing"), ("83d02a5", "peers", "peer-to-peer")],
+    [
+        ("71083aa", "town", "sharing"),
+        ("83d02a5", "town", "sharing"),
+        ("83d02a5", "peers", "peer-to-peer"),
+        ("2cc8c31", "town", "sharing"),
+        ("2cc8c31", "peers", "peer-to-peer"),
+    ],
 )
 def test_a_stored_market_bills_a_further_month_like_a_new_one(release, part, kind, tmp_path):
     expected = new_markets_cents(kind)

@@ -23,6 +23,7 @@ FROM_RULES_6 = sorted(set(WITH_A_CONSORTIUM) - {"4bca5c6", "28ee4b6"})
 FROM_RULES_7 = sorted(set(FROM_RULES_6) - {"8be2667"})
 FROM_RULES_8 = sorted(set(FROM_RULES_7) - {"9667574"})
 FROM_0_10 = sorted(set(FROM_RULES_8) - {"7e38522"})
+FROM_RULES_9 = sorted(set(FROM_0_10) - {"83d02a5"})
 
 
 @pytest.fixture(params=[each for each in RELEASES if each not in WITHOUT_THESE_PARTS])
@@ -80,6 +81,16 @@ def test_backups_with_monthly_parts_restore_every_invoice(opened):
     for name in ("plain", "encrypted"):
         assert list(Path(name).glob("*/invoices-2024-06-*"))
         assert found[name]["documents"].items() >= invoices.items()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("release", FROM_RULES_9)
+def test_a_market_with_several_tariffs_and_a_hold_node_opens_and_is_restored_with_its_code(opened):
+    seen = opened("tariffs")
+    assert list(looks.differences(seen, looks.tariffs())) == []
+    assert seen["restored"]["invoices"] == seen["market"]["invoices"]
+    assert len(set(seen["market"]["invoices"].values())) == 4
+    assert seen["restored"]["orders of purses"] == 1
 
 
 @pytest.mark.parametrize("release", FROM_0_10)

@@ -127,7 +127,7 @@ class OwnPrices(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 
 FORMAT: Final = 6
-"""The format of a new proof without `OwnPrices`, which agents of release 0.10.0 can still check."""
+"""The format of a new proof without `OwnPrices`. A proof has the lowest format that holds its content."""
 
 
 class BillProof(Record, frozen=True, kw_only=True):

@@ -161,9 +161,6 @@ def bills() -> Response:
     """
     portal = the_portal()
     household, known = signed(KnownBills)
-    # Agents from release 0.10.0 on also send `wants_proofs`.
-    if request.get_json(force=True).keys() == {"marks"}:
-        _refuse(HTTPStatus.UPGRADE_REQUIRED, "TOO_OLD")  # not final, so the agent goes on steering
     now_s = int(portal.now_s())
     found = []
     being_corrected = []

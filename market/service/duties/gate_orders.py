@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from chaincode.api.versions import STANDBY_BATCHES
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS
 from chaincode.auction.records import Exposure
 from chaincode.metering.records import Period, is_peer_to_peer
@@ -118,8 +117,7 @@ async def _order(market: Market, slot: OrderSlot, due_s: int) -> DutyResult:
         places=MAX_BATCHED_ORDERS,
     )
     has_seller = any(each.selling_wh for each in exposures.values())
-    on_standby = not has_seller and (await market.utility.describe()).rules_version >= STANDBY_BATCHES
-    result = await send_batches(market, slot.start_s, found, on_standby=on_standby)
+    result = await send_batches(market, slot.start_s, found, on_standby=not has_seller)
     return with_left_out(result, without_key=without_key, unreadable=unreadable)
 
 

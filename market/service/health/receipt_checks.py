@@ -87,12 +87,6 @@ def _reason(moment: CheckMoment, meter: CertifiedMeter, homes: Message) -> Messa
             homes=homes,
             remedy=Remedy("remove receipts_for_market from their meter.toml"),
         )
-    if meter.installed_for:
-        return Message(
-            "the meters of %(homes)s have never fetched requests for receipts",
-            homes=homes,
-            remedy=Remedy("upgrade Wattloom on them if it is 0.10.0 or older, and start them again"),
-        )
     return Message(
         "the meters of %(homes)s have not connected yet",
         homes=homes,

@@ -8,7 +8,6 @@ from typing import Final
 
 from chaincode.api import AlreadyExists, NotFound
 from chaincode.api.records import decode
-from chaincode.api.versions import EARLY_EPOCHS
 from chaincode.existence import keys as existence_keys
 from chaincode.existence.errors import EpochNotReady
 from chaincode.existence.records import EarlyStart, Epoch, EpochRef
@@ -182,7 +181,7 @@ class MeterRegistry:
         if begun_for_s < 0:
             return
         function = "existence:open_epoch"
-        if may_be_early and (await market.utility.describe()).rules_version >= EARLY_EPOCHS:
+        if may_be_early:
             start = await market.utility.evaluate("existence:read_early_start", None, EarlyStart)
             if start.is_allowed:
                 if start.witnesses < start.needed or begun_for_s < LATE_TREES_S:

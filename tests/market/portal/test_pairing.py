@@ -173,16 +173,6 @@ def test_a_revoked_agent_is_told_how_to_go_on_and_reads_again_with_a_new_mandate
     assert computer.call(pairing.BILLS).json["days"]
 
 
-def test_an_agent_of_release_0_9_is_told_to_upgrade_and_goes_on_steering(app, family):
-    computer = Computer(app)
-    computer.join(family)
-    refused = computer.call(pairing.BILLS, {"marks": {}})
-    assert (refused.status_code, refused.json["is_final"]) == (426, False)
-    assert "install the newest release" in refused.json["error"]
-    assert computer.call(pairing.MARKET).json["tariff"]
-    assert computer.call(pairing.BILLS, {"marks": {}, "wants_proofs": False}).json["days"]
-
-
 @pytest.mark.parametrize("ending", ["revoked", "replaced"])
 def test_an_agents_order_of_a_purse_ends_with_its_key(app, portal, family, ending):
     """Else the family would pay for a purse that only the lost computer can open."""

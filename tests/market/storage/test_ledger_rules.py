@@ -29,7 +29,7 @@ from wattloom.health import State
 pytestmark = pytest.mark.long
 
 JULY_5, JULY_6 = date(2024, 7, 5), date(2024, 7, 6)
-MISSING_VOTE = "the ledger has rules 7; its members must vote for an upgrade to rules 8 or later"
+MISSING_VOTE = "the ledger has rules 7; its members must vote for an upgrade to rules 9 or later"
 
 
 async def vote_for_newest_rules(market, authority):
