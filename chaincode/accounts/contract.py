@@ -2,7 +2,7 @@
 
 from msgspec import UNSET
 
-from chaincode.accounts import debts, deposits, issuing, keys, transfers
+from chaincode.accounts import debts, deposits, former_members, issuing, keys, transfers
 from chaincode.accounts.records import (
     Account,
     AccountOwners,
@@ -179,6 +179,7 @@ def transfer(ctx: Context, request: Transfer) -> None:
     Raises
     ------
     InvalidArgument : the payee is the caller
+    Forbidden : the payee's organisation has left the consortium
     NotFound : one of them has no account
     InsufficientFunds : the caller does not have enough free money of its own
     """
@@ -191,6 +192,7 @@ def transfer(ctx: Context, request: Transfer) -> None:
     # CHECK
     if request.payee == caller:
         raise InvalidArgument(reason="payee is the caller, name another party")
+    former_members.require_no_new_debt(ctx, ctx.caller.organisation, organisation_of(request.payee))
     transfers.require_spare(ctx, payer, request.amount_nano)
     payer = payer.give(request.amount_nano)
     # WRITE

@@ -56,6 +56,13 @@ def add_liability(state: State, organisation: str, amount_nano: int) -> None:
     state.put(keys.issuer(organisation), issuer)
 
 
+def move_liability(state: State, *, to: str, away_from: str, amount_nano: int) -> None:
+    """Make one organisation liable for an amount in place of another, whatever its limit is."""
+    for organisation, change_nano in ((to, amount_nano), (away_from, -amount_nano)):
+        issuer = load_issuer(state, organisation).liable_for(change_nano)
+        state.put(keys.issuer(organisation), issuer)
+
+
 def issue(ctx: Context, party_id: str, amount_nano: int) -> Account:
     """Add new money to an account, and make its organisation liable for it. Any contract may call this.
 
@@ -125,10 +132,7 @@ def owe_for_energy(
     The buyer pays the seller, but its own utility supplies it, and the seller's utility receives the energy.
     """
     if seller != buyer:
-        state = ctx.within("accounts").state
-        for organisation, change_nano in ((seller, amount_nano), (buyer, -amount_nano)):
-            issuer = load_issuer(state, organisation).liable_for(change_nano)
-            state.put(keys.issuer(organisation), issuer)
+        move_liability(ctx.within("accounts").state, to=seller, away_from=buyer, amount_nano=amount_nano)
         owe(ctx, seller, buyer, amount_nano, kind=kind, energy_wh=energy_wh)
 
 

@@ -43,3 +43,8 @@ def of_pair(kind: str, first: str, second: str, day: int) -> str:
 def deposit(contract: str, deposit_id: str) -> str:
     """`deposit/<contract>/<id>`: money that a plug-in holds. The ID may itself be a key of several parts."""
     return keys.join("deposit", contract, *deposit_id.split(keys.SEPARATOR))
+
+
+def final_statement(organisation: str) -> str:
+    """`final/<organisation>`: the debts and claims of a former member at its removal."""
+    return keys.join("final", organisation)

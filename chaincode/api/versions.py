@@ -288,6 +288,12 @@ EARLY_EPOCHS: Final = 9
 
 # Rules 10
 
+MEMBERS_LEAVE_IN_ORDER: Final = 10
+"""A member names its last day. Its removal ends its observers and writes a final statement of its debts."""
+
+TERMS_FOLLOW_MEMBERS: Final = 10
+"""An admission or a removal lets the next term of hold nodes begin early, so more than two terms can run."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

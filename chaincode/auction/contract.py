@@ -7,15 +7,17 @@ requests, and drop the records of past days.
 
 from msgspec.structs import replace
 
+from chaincode.accounts.contract import OVERSEERS
 from chaincode.api import Context, Contract, Page
 from chaincode.api import keys as api_keys
 from chaincode.api.records import LAST_TIME_S
-from chaincode.api.versions import ORDER_BATCHES, STANDBY_BATCHES
+from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER, ORDER_BATCHES, STANDBY_BATCHES
 from chaincode.auction import (
     batch_orders,
     batches,
     book_pages,
     clearing,
+    guests,
     keys,
     markets,
     offers,
@@ -262,6 +264,7 @@ auction.timer(retention.drop_day, since=2)
 auction.query()(prices.suggest_price)
 auction.query()(read_market)
 auction.query()(list_markets)
+auction.query(roles=OVERSEERS, since=MEMBERS_LEAVE_IN_ORDER)(guests.list_guests)
 auction.query()(tariffs.read_tariff)
 auction.query(roles=MEMBERS)(read_slot)
 auction.query(roles=MEMBERS)(read_exposure)

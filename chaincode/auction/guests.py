@@ -6,15 +6,19 @@ that was delivered. The market takes no fee from a guest.
 
 from collections.abc import Iterator
 
-from chaincode.api import Context, Forbidden
-from chaincode.api.records import decode, organisation_of
+from chaincode.api import Context, Forbidden, Record
+from chaincode.api import keys as api_keys
+from chaincode.api.records import Name, decode, organisation_of
 from chaincode.api.versions import GUESTS_BILLED_BY_OWN_UTILITY
+from chaincode.auction.batch_records import BatchIndex
 from chaincode.auction.errors import NoTariff
 from chaincode.auction.records import LONGEST_DAY_S, Market
 from chaincode.metering import gain_caps, keys
 from chaincode.metering.archive import LONGEST_PERIOD_S
 from chaincode.metering.prices import FREE
 from chaincode.metering.records import Latest, Period
+from chaincode.registry.records import OrganisationId
+from wattloom import DAY_S
 
 
 def is_guest(ctx: Context, market: Market, party_id: str) -> bool:
@@ -70,3 +74,31 @@ def _period_at(ctx: Context, organisation: str, at_s: int) -> Period:
                 return period
             break
     raise NoTariff(at_s=at_s)
+
+
+RECENT_S = DAY_S
+"""Orders for slots of this past time count too, so that the answer is the same at night."""
+
+
+class Guests(Record, frozen=True, kw_only=True):
+    """The other organisations whose homes have ordered in an organisation's books."""
+
+    organisations: list[Name]
+
+
+def list_guests(ctx: Context, request: OrganisationId) -> Guests:
+    """Show whose homes have orders in an organisation's books, for the last 24 hours or for coming slots."""
+    since = api_keys.number(ctx.block_time_s - RECENT_S)
+    found: dict[str, None] = {}
+    for _, market in ctx.state.range(Market, "market"):
+        if organisation_of(market.utility) != request.organisation:
+            continue
+        # A home's own orders leave an exposure, whose key ends with the home. Batches are in an index.
+        start, stop = api_keys.prefix_range("exposure", market.market_id)
+        for key, _ in ctx.state.scan(start + since, stop):
+            party_id = key.rpartition(api_keys.SEPARATOR)[2]
+            found[organisation_of(party_id)] = None
+        start, stop = api_keys.prefix_range("batch_index", market.market_id)
+        for _, value in ctx.state.scan(start + since, stop):
+            found |= dict.fromkeys(decode(value, BatchIndex).positions)
+    return Guests(organisations=sorted(name for name in found if name != request.organisation))

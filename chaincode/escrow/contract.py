@@ -1,7 +1,8 @@
 """The `escrow` contract: its functions, and the roles that may call them."""
 
+from chaincode.accounts.contract import OVERSEERS
 from chaincode.api import Contract
-from chaincode.api.versions import OFFER_KEYS, SERVERS_PUBLISHED
+from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER, OFFER_KEYS, SERVERS_PUBLISHED, TERMS_FOLLOW_MEMBERS
 from chaincode.escrow import agreements, exchange, hold_nodes, offers, payments, purses
 
 escrow = Contract("escrow", summary="Purses that pay for energy when an anonymous meter has received it.")
@@ -32,6 +33,7 @@ escrow.timer(offers.forget_offer)
 escrow.timer(agreements.refund)
 escrow.timer(agreements.end_agreements, since=3)
 escrow.query()(hold_nodes.read_term)
+escrow.query(since=TERMS_FOLLOW_MEMBERS)(hold_nodes.read_term_status)
 escrow.query(since=SERVERS_PUBLISHED)(hold_nodes.read_hold_nodes)
 escrow.query()(hold_nodes.read_hold_root)
 escrow.query()(payments.read_paid)
@@ -42,6 +44,7 @@ escrow.query()(offers.list_offers)
 escrow.query(since=OFFER_KEYS)(offers.list_public_offers)
 escrow.query()(agreements.read_agreement)
 escrow.query()(purses.read_purse)
+escrow.query(roles=OVERSEERS, since=MEMBERS_LEAVE_IN_ORDER)(purses.read_member_purses)
 escrow.query()(purses.read_series)
 escrow.query()(purses.read_order)
 escrow.query(roles=["settlement-agent", "auditor"])(purses.list_orders)

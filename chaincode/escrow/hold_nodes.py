@@ -1,7 +1,8 @@
 """Registration of hold nodes, the terms in which they serve, and the Merkle roots of their commitments."""
 
-from chaincode.api import Context, Forbidden, Record
+from chaincode.api import Context, Forbidden, Record, State
 from chaincode.api.records import Name
+from chaincode.api.versions import TERMS_FOLLOW_MEMBERS
 from chaincode.escrow import keys
 from chaincode.escrow.errors import TermOver, TermTooEarly, TooFewHoldNodes
 from chaincode.escrow.records import (
@@ -14,8 +15,9 @@ from chaincode.escrow.records import (
     Term,
     TermRef,
 )
+from chaincode.registry import keys as registry_keys
 from chaincode.registry.clients import require_own
-from chaincode.registry.organisations import list_members
+from chaincode.registry.organisations import REGISTRY, list_members
 from wattloom import DAY_S
 
 TERM_S = 30 * DAY_S
@@ -35,6 +37,19 @@ class RegisteredNodes(Record, frozen=True, kw_only=True):
     nodes: list[HoldNode]
     missing: list[Name]
     of_markets: list[Name]
+
+
+class TermStatus(Record, frozen=True, kw_only=True):
+    """Which terms matter now.
+
+    Fields
+    ------
+    running : the terms that still take commitments, oldest first
+    is_next_due : whether the next term may be opened, because of the time or of a change of members
+    """
+
+    running: list[Term]
+    is_next_due: bool
 
 
 def register_hold_node(ctx: Context, request: HoldNode) -> None:
@@ -85,18 +100,17 @@ def open_term(ctx: Context) -> Term:
 
     Raises
     ------
-    TermTooEarly : the newest term has more than half its time before it
+    TermTooEarly : the newest term has more than half its time before it; from rules 10 on, only if no
+        member with a hold node has been admitted or removed since it began
     TooFewHoldNodes : not more than two thirds of the organisations have one
     """
     # READ
     members = list_members(ctx)
-    registered = (ctx.state.find(keys.hold_node(name), HoldNode) for name in members)
-    nodes = [node for node in registered if node is not None][:MAX_NODES]
-    newest = ctx.state.find(keys.NEWEST, Newest)
-    last = None if newest is None else load_term(ctx, newest.number)
+    nodes = _next_nodes(ctx)
+    last = newest_term(ctx.state)
     # CHECK
-    if last is not None and ctx.block_time_s <= (half_s := last.ends_at_s - TERM_S // 2):
-        raise TermTooEarly(term=last.number, after_s=half_s)
+    if last is not None and not _is_next_due(ctx, last):
+        raise TermTooEarly(term=last.number, after_s=last.ends_at_s - TERM_S // 2)
     if 3 * len(nodes) <= 2 * min(len(members), MAX_NODES):
         raise TooFewHoldNodes(nodes=len(nodes), organisations=len(members))
     # WRITE
@@ -111,6 +125,50 @@ def open_term(ctx: Context) -> Term:
     ctx.schedule(term.ends_at_s + KEEP_S, "forget_term", TermRef(number=term.number))
     ctx.emit("term_opened", term)
     return term
+
+
+def _next_nodes(ctx: Context) -> list[HoldNode]:
+    registered = (ctx.state.find(keys.hold_node(name), HoldNode) for name in list_members(ctx))
+    return [node for node in registered if node is not None][:MAX_NODES]
+
+
+def newest_term(state: State) -> Term | None:
+    """Return the term that was opened last; None before the first."""
+    newest = state.find(keys.NEWEST, Newest)
+    return None if newest is None else state.get(keys.term(newest.number), Term)
+
+
+def _is_next_due(ctx: Context, last: Term) -> bool:
+    """Tell whether half of the newest term is over, or its nodes are no longer those of the members."""
+    if ctx.block_time_s > last.ends_at_s - TERM_S // 2:
+        return True
+    if ctx.rules_version < TERMS_FOLLOW_MEMBERS:
+        return False
+    serving = [node.organisation for node in last.nodes]
+    members = list_members(ctx)
+    if any(name not in members for name in serving):
+        return True
+    # A term costs the homes new purses. So a node that is only late, or has a new key, opens none. A newcomer
+    # opens just one, because its node then serves in all later terms.
+    registry = ctx.within(REGISTRY).state
+    waiting = [node.organisation for node in _next_nodes(ctx) if node.organisation not in serving]
+    return any(registry.exists(registry_keys.admission(name)) for name in waiting)
+
+
+def running_terms(ctx: Context) -> list[Term]:
+    """Return the terms that still take commitments, oldest first."""
+    found = []
+    term = newest_term(ctx.state)
+    while term is not None and ctx.block_time_s <= term.ends_at_s:
+        found.append(term)
+        term = ctx.state.find(keys.term(term.number - 1), Term)
+    return found[::-1]
+
+
+def read_term_status(ctx: Context) -> TermStatus:
+    """Show the terms that still take commitments, and whether the next one may be opened."""
+    last = newest_term(ctx.state)
+    return TermStatus(running=running_terms(ctx), is_next_due=last is not None and _is_next_due(ctx, last))
 
 
 def record_holds(ctx: Context, request: HoldRoot) -> None:

@@ -10,7 +10,7 @@ paper's Commit To Pay (CTP), and our receipt is its Energy Receipt Confirmation 
 
 from msgspec.structs import replace
 
-from chaincode.accounts import transfers
+from chaincode.accounts import former_members, transfers
 from chaincode.api import Context, InvalidArgument, Page
 from chaincode.api.records import is_bearer, organisation_of
 from chaincode.escrow import keys, offers
@@ -100,6 +100,7 @@ def settle(ctx: Context, request: Settle) -> Paid:
     )
     ctx.state.put(keys.purse(purse.term, purse.purse), purse)
     ctx.state.put(keys.paid(purse.term, ctp_id), paid)
+    _require_payable(ctx, commitment.term, paid)
     _pay(ctx, purse.purse, paid.payee, paid.amount_nano)
     ctx.emit("settled", paid)
     return paid
@@ -206,17 +207,28 @@ def _claim(ctx: Context, held: Held, *, may_be_late: bool = False) -> Purse:
     return replace(purse, used=sorted([*purse.used, commitment.number]))
 
 
+def _require_payable(ctx: Context, term: int, paid: Paid) -> None:
+    """Raise unless the purse has the money, and the payee's organisation was a member during the term."""
+    _require_left(ctx, paid.purse, paid.amount_nano)
+    organisation = organisation_of(paid.payee)
+    final = former_members.find_final_statement(ctx, organisation)
+    if final is not None:
+        # A trade that was held before the removal is still paid. No later term can have such a trade.
+        if load_term(ctx, term).starts_at_s >= final.removed_at_s:
+            require_member(ctx, organisation)
+    elif is_bearer(paid.payee):
+        require_member(ctx, organisation)
+
+
 def _pay(ctx: Context, purse: str, payee: str, amount_nano: int) -> None:
     """Move money out of a purse.
 
     Raises
     ------
     NothingLeft : it has less
-    NotFound : a named payee has no account, or a purse is of no member
+    NotFound : a named payee has no account
     """
     _require_left(ctx, purse, amount_nano)
-    if is_bearer(payee):
-        require_member(ctx, organisation_of(payee))
     if amount_nano:
         transfers.pay_locked(ctx, payer=purse, payee=payee, amount_nano=amount_nano)
 
@@ -239,6 +251,7 @@ def _leave(ctx: Context, purse: Purse, way: Exit, amount_nano: int) -> str:
     if way.party_id is not None:
         if is_bearer(way.party_id):
             raise InvalidArgument(reason="exit leads to a member's account or to new purses")
+        former_members.require_no_new_debt(ctx, organisation_of(purse.purse), organisation_of(way.party_id))
         _pay(ctx, purse.purse, way.party_id, amount_nano)
         return way.party_id
     assert way.order is not None  # noqa: S101 - one of the two is given

@@ -10,13 +10,14 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from chaincode.accounts import issuing, transfers
+from chaincode.accounts import former_members, issuing, transfers
+from chaincode.accounts.records import Account
 from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Page, Record
-from chaincode.api.records import is_bearer, organisation_of
+from chaincode.api.records import decode, is_bearer, organisation_of
 from chaincode.escrow import keys
 from chaincode.escrow.errors import NotAPurse, NothingLeft, OrderClosed
 from chaincode.escrow.exchange import EnergyOwed
-from chaincode.escrow.hold_nodes import load_term, require_running
+from chaincode.escrow.hold_nodes import load_term, require_running, running_terms
 from chaincode.escrow.records import (
     Newest,
     Opening,
@@ -39,12 +40,19 @@ from chaincode.escrow.statements import purpose_of, verify_opening
 from chaincode.existence.errors import ProofRefused
 from chaincode.registry.clients import require_own
 from chaincode.registry.membership import rejections_as
+from chaincode.registry.records import OrganisationId
 from identity.existence.receipts import modulus
 from identity.verify import verify_blind_signature
 from wattloom import DAY_S
 
 SIGN_S = DAY_S
 """How long an organisation has to sign an order; afterwards the payer can take the money back."""
+
+
+class MemberPurses(Record, frozen=True, kw_only=True):
+    """The money in all purses of an organisation's homes."""
+
+    total_nano: int
 
 
 def open_series(ctx: Context, request: OpenSeries) -> Series:
@@ -179,12 +187,13 @@ def _charge_again(ctx: Context, request: RestoreOrder) -> None:
 
 
 def require_all_nodes(ctx: Context) -> None:
-    """Raise `Forbidden` unless the caller's organisation runs all hold nodes of the last two terms.
+    """Raise `Forbidden` unless the caller's organisation runs all hold nodes of the recent terms.
 
     Another organisation's hold node might otherwise rely on the balance of a purse.
     """
-    newest = ctx.state.get(keys.NEWEST, Newest).number  # terms before the last two have no open commitments
+    newest = ctx.state.get(keys.NEWEST, Newest).number
     terms = [load_term(ctx, number) for number in range(max(newest - 1, 1), newest + 1)]
+    terms += running_terms(ctx)  # after a change of members, more than the last two can have open commitments
     if any(node.organisation != ctx.caller.organisation for term in terms for node in term.nodes):
         raise Forbidden(needed="an organisation that runs all hold nodes")
 
@@ -262,6 +271,9 @@ def _fill(ctx: Context, purse: str, amount_nano: int) -> None:
     source = unopened(organisation_of(purse))
     missing_nano = amount_nano - transfers.locked_nano(ctx, source)
     if missing_nano > 0:
+        # A former member still has its keys, and could sign purses to pay its friends with a new debt.
+        if former_members.find_final_statement(ctx, organisation_of(purse)) is not None:
+            raise NotAPurse(purse=purse)
         issuing.issue(ctx, source, missing_nano)
     transfers.pay_locked(ctx, payer=source, payee=purse, amount_nano=amount_nano)
 
@@ -271,7 +283,7 @@ def load_purse(ctx: Context, purse: str, term: int, opening: Opening | None) -> 
 
     Raises
     ------
-    NotAPurse : it has never held money, and there is no opening
+    NotAPurse : it has never held money, and there is no opening; or a former member has signed it unpaid
     NotFound : the opening is of no series
     ProofRefused : its signature is invalid
     IssuingLimitReached : the organisation has signed purses that nobody paid for, beyond its limit
@@ -332,6 +344,19 @@ def read_purse(ctx: Context, request: PurseRef) -> PurseView:
         balance_nano=transfers.locked_nano(ctx, request.purse),
         block_time_s=ctx.block_time_s,
     )
+
+
+def read_member_purses(ctx: Context, request: OrganisationId) -> MemberPurses:
+    """Show how much money an organisation's purses hold in all, including those that were never used."""
+    accounts = ctx.within("accounts").state
+    # Every party's ID begins with the organisation and a full stop, and a slash sorts just after that.
+    start = f"account/{request.organisation}."
+    stop = f"account/{request.organisation}/"
+    total_nano = 0
+    for key, value in accounts.scan(start, stop):
+        if is_bearer(key.removeprefix("account/")):
+            total_nano += decode(value, Account).total_nano
+    return MemberPurses(total_nano=total_nano)
 
 
 def read_series(ctx: Context, request: SeriesRef) -> Series:

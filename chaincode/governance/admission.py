@@ -1,8 +1,9 @@
 """Votes that admit or remove organisations and meter manufacturers, and set issuing limits."""
 
-from chaincode.accounts import issuing
+from chaincode.accounts import former_members, issuing
 from chaincode.api import Context
-from chaincode.governance import keys, quorum, seats, validators
+from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER
+from chaincode.governance import keys, observers, quorum, seats, validators
 from chaincode.governance.errors import LastOrganisation
 from chaincode.governance.messages import (
     AddManufacturer,
@@ -24,11 +25,14 @@ def add_organisation(ctx: Context, action: AddOrganisation) -> None:
 def admit(ctx: Context, request: Organisation) -> None:
     """Admit an organisation. On a ledger without validators, it counts as a voter once it first acts."""
     organisations.admit_organisation(ctx, request)
+    former_members.delete_final_statement(ctx, request.organisation)
     ctx.state.put(keys.newcomer(request.organisation), Newcomer(organisation=request.organisation))
 
 
 def remove_organisation(ctx: Context, action: RemoveOrganisation) -> None:
     """Remove an organisation from the ledger, together with its validator seats.
+
+    From rules 10 on, its observers end too, and a final statement records its debts and claims.
 
     Raises
     ------
@@ -50,6 +54,9 @@ def remove_organisation(ctx: Context, action: RemoveOrganisation) -> None:
     for key in (keys.newcomer(name), keys.software(name)):
         if ctx.state.exists(key):
             ctx.state.delete(key)
+    if ctx.rules_version >= MEMBERS_LEAVE_IN_ORDER:
+        observers.remove_observers_of(ctx, name)
+        former_members.write_final_statement(ctx, name)
     organisations.dismiss_organisation(ctx, name)
 
 

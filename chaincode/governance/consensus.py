@@ -3,7 +3,7 @@
 The application calls these functions. Each offence is recorded, and suspends the validator.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -153,6 +153,13 @@ def take_up_rules(overlay: Overlay, version: int, *, height: int) -> None:
 def observer_admitted(reader: Reader, node_id: str) -> bool:
     """Tell whether a node may connect as a peer: admission is open, or it is a validator or listed."""
     return observers.may_observe(seats.governance_of(reader), node_id)
+
+
+def refused_observers(reader: Reader, node_ids: Iterable[str]) -> set[str]:
+    """Return those of some nodes that may not connect as peers. This reads the seats only once."""
+    state = seats.governance_of(reader)
+    seated = {seat.node_id for seat in seats.seats_and_offered(state)}
+    return {each for each in node_ids if each not in seated and not observers.may_observe(state, each)}
 
 
 def anybody_may_follow(reader: Reader) -> bool:

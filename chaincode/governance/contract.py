@@ -3,11 +3,13 @@
 The vote that passes a proposal also carries it out.
 """
 
+from chaincode.accounts.contract import OVERSEERS
 from chaincode.api import Context, Contract, Page
 from chaincode.api.versions import (
     BUILT_IN_TIMERS_KEPT,
     CAS_REPLACEABLE,
     MANUFACTURERS_REMOVABLE,
+    MEMBERS_LEAVE_IN_ORDER,
     NAMED_PARAMETERS_ONLY,
     PLUGINS_GUARDED,
     PRIVATE_DATA,
@@ -18,6 +20,8 @@ from chaincode.governance import (
     clock,
     keys,
     later_actions,
+    leaving,
+    observers,
     parameters,
     plugins,
     proposals,
@@ -150,6 +154,8 @@ governance.transaction(roles=[ADMIN], since=PLUGINS_GUARDED)(plugins.declare_pac
 governance.transaction(roles=[ADMIN], since=PRIVATE_DATA)(readers.declare_reader)
 governance.transaction(roles=[ADMIN], since=PRIVATE_DATA)(readers.withdraw_reader)
 governance.transaction(roles=[ADMIN], since=BUILT_IN_TIMERS_KEPT)(rules.retry_timers)
+governance.transaction(roles=[ADMIN], since=MEMBERS_LEAVE_IN_ORDER)(leaving.name_last_day)
+governance.transaction(roles=[ADMIN], since=MEMBERS_LEAVE_IN_ORDER)(observers.name_observers)
 governance.timer(proposals.expire)
 governance.timer(validators.lapse)
 governance.query()(read_proposal)
@@ -160,6 +166,8 @@ governance.query()(list_misbehaviour)
 governance.query()(parameters.read_parameters)
 governance.query(since=NAMED_PARAMETERS_ONLY)(parameters.read_changes)
 governance.query()(list_observers)
+governance.query(since=MEMBERS_LEAVE_IN_ORDER)(observers.read_observer_owners)
+governance.query(roles=OVERSEERS, since=MEMBERS_LEAVE_IN_ORDER)(leaving.read_departure)
 governance.query(since=PRIVATE_DATA)(readers.list_readers)
 governance.query()(read_upgrade)
 governance.query(since=PLUGINS_GUARDED)(plugins.read_plugin_budget)

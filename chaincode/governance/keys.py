@@ -65,6 +65,11 @@ def observer(node_id: str) -> str:
     return keys.join("observer", node_id)
 
 
+def observer_owners(organisation: str) -> str:
+    """`observer_owners/<organisation>`: whose the nodes are, as far as this organisation knows."""
+    return keys.join("observer_owners", organisation)
+
+
 def reader(organisation: str, node: str) -> str:
     """`reader/<organisation>/<node>`: a node that holds its organisation's private data."""
     return keys.join("reader", organisation, node)

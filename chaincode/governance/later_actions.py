@@ -12,6 +12,7 @@ from chaincode.governance import keys
 from chaincode.governance.messages import (
     MAX_TEXT_CHARS,
     Action,
+    BookPayment,
     LaterAction,
     Proposal,
     ProposalNumber,
@@ -39,6 +40,8 @@ def record_action(ctx: Context, number: int, request: Propose) -> tuple[Action, 
             summary = f"remove_manufacturer {name}, meters affected: {meters}"
         case SetPluginBudget():
             summary = f"set_plugin_budget steps {action.steps} call_depth {action.call_depth}"
+        case BookPayment():
+            summary = f"book_payment of {action.amount_nano} nano from {action.debtor} to {action.creditor}"
     text = f"{summary} ({request.text})" if request.text else summary
     if len(text) > MAX_TEXT_CHARS:
         raise InvalidArgument(reason=f"text is {len(text) - MAX_TEXT_CHARS} characters too long")

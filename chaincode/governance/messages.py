@@ -10,8 +10,14 @@ from msgspec import UNSET, Meta, UnsetType, field
 
 from chaincode.api import Record
 from chaincode.api.keys import MAX_KEY_BYTES
-from chaincode.api.records import AmountNano, Name, PartyId, TimeS
-from chaincode.api.versions import MANUFACTURERS_REMOVABLE, PLUGIN_RIGHTS_DECLARED, PLUGINS_GUARDED, since
+from chaincode.api.records import AmountNano, Name, PartyId, PositiveAmountNano, TimeS
+from chaincode.api.versions import (
+    MANUFACTURERS_REMOVABLE,
+    MEMBERS_LEAVE_IN_ORDER,
+    PLUGIN_RIGHTS_DECLARED,
+    PLUGINS_GUARDED,
+    since,
+)
 from chaincode.governance.records import (
     Admission,
     ConsensusLimits,
@@ -138,6 +144,14 @@ class SetPluginBudget(Record, frozen=True, kw_only=True, tag="set_plugin_budget"
     call_depth: Annotated[int, Meta(ge=10, le=120)]
 
 
+class BookPayment(Record, frozen=True, kw_only=True, tag="book_payment"):
+    """Book what a debtor has paid by bank to a former member. A member other than the debtor must agree."""
+
+    debtor: Name
+    creditor: Annotated[Name, since(MEMBERS_LEAVE_IN_ORDER)]
+    amount_nano: PositiveAmountNano
+
+
 Action = (
     AddOrganisation
     | RemoveOrganisation
@@ -153,7 +167,7 @@ Action = (
 )
 """The actions that a `Proposal` can hold. Released programs read it, so this union must not grow."""
 
-LaterAction = RemoveManufacturer | SetPluginBudget
+LaterAction = RemoveManufacturer | SetPluginBudget | BookPayment
 """The actions of `later_actions`. Each needs a required field with `since`, so earlier rules refuse it."""
 
 AnyAction = Action | LaterAction

@@ -1,10 +1,12 @@
 """Nodes that may follow the ledger as peers: any, or validators and those that the members have listed."""
 
+from collections.abc import Sequence
+
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound, State
 from chaincode.governance import keys, seats
 from chaincode.governance.errors import NodeIdMissing, TooManyObservers
 from chaincode.governance.messages import SetObservers
-from chaincode.governance.records import NODE_ID_CHARS, Admission, Observer, Observers
+from chaincode.governance.records import NODE_ID_CHARS, Admission, Observer, ObserverOwners, Observers
 
 MAX_OBSERVERS = 1_000
 
@@ -57,6 +59,66 @@ def set_observers(ctx: Context, action: SetObservers) -> None:
     observers = Observers(admission=action.admission, listed=listed)
     ctx.state.put(keys.OBSERVERS, observers)
     ctx.emit("observers_set", observers)
+
+
+def name_observers(ctx: Context, request: ObserverOwners) -> None:
+    """State whose some nodes are, in addition to what the caller's organisation has stated before.
+
+    When a member is removed, a listed node stays only if a remaining member has named a remaining owner.
+    This needs no vote, because a member could pass on the blocks anyway.
+
+    Raises
+    ------
+    TooManyObservers : the organisation would have named too many nodes
+    """
+    key = keys.observer_owners(ctx.caller.organisation)
+    before = ctx.state.find(key, ObserverOwners) or ObserverOwners(owners={})
+    owners = before.owners | request.owners
+    if len(owners) > MAX_OBSERVERS:
+        raise TooManyObservers(listed=len(owners), limit=MAX_OBSERVERS)
+    ctx.state.put(key, ObserverOwners(owners=owners))
+
+
+def read_observer_owners(ctx: Context) -> ObserverOwners:
+    """Show whose the nodes are, by the validators' seats and by what the members have stated."""
+    return ObserverOwners(owners=_owners_among(ctx, seats.member_organisations(ctx.overlay)))
+
+
+def ending_with(ctx: Context, organisation: str) -> list[str]:
+    """Return the listed nodes that no other member is known to own.
+
+    The list does not say whose a node is, and a member that is voted out may not tell. So a node of unknown
+    owner counts as that member's.
+    """
+    remaining = [name for name in seats.member_organisations(ctx.overlay) if name != organisation]
+    staying = _owners_among(ctx, remaining)
+    return [each.node_id for _, each in ctx.state.range(Observer, "observer") if each.node_id not in staying]
+
+
+def remove_observers_of(ctx: Context, organisation: str) -> None:
+    """Take the nodes of a member that is being removed off the list, and forget what it has stated."""
+    before = load_observers(ctx.state)
+    ending = ending_with(ctx, organisation)
+    for node_id in ending:
+        ctx.state.delete(keys.observer(node_id))
+    if ctx.state.exists(keys.observer_owners(organisation)):
+        ctx.state.delete(keys.observer_owners(organisation))
+    if ending:
+        observers = Observers(admission=before.admission, listed=before.listed - len(ending))
+        ctx.state.put(keys.OBSERVERS, observers)
+        ctx.emit("observers_set", observers)
+
+
+def _owners_among(ctx: Context, members: Sequence[str]) -> dict[str, str]:
+    """Return the nodes that belong to one of these members, by the word of one of them or by a seat."""
+    owners: dict[str, str] = {}
+    for name in members:
+        stated = ctx.state.find(keys.observer_owners(name), ObserverOwners) or ObserverOwners(owners={})
+        owners |= {node_id: owner for node_id, owner in stated.owners.items() if owner in members}
+    for seat in seats.seats_and_offered(ctx.state):
+        if seat.node_id is not None and seat.organisation in members:
+            owners[seat.node_id] = seat.organisation
+    return owners
 
 
 def _check_lists(state: State, action: SetObservers) -> None:

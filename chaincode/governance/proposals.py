@@ -16,6 +16,7 @@ from chaincode.governance import (
     admission,
     keys,
     later_actions,
+    leaving,
     messages,
     observers,
     parameters,
@@ -40,6 +41,7 @@ from chaincode.governance.seats import Tally, greet_newcomer, require_elector
 ACTIONS: dict[type[AnyAction], Callable[[Context, Any], None]] = {
     messages.AddOrganisation: admission.add_organisation,
     messages.RemoveOrganisation: admission.remove_organisation,
+    messages.BookPayment: leaving.book_payment,
     messages.AddManufacturer: admission.add_manufacturer,
     messages.RemoveManufacturer: admission.remove_manufacturer,
     messages.AddValidator: validators.add_validator,
@@ -147,9 +149,10 @@ def vote(ctx: Context, request: CastVote) -> Proposal:
         cast_at_s=ctx.block_time_s,
     )
     ctx.state.put(key, cast)
-    tally = Tally(electors, votes_on(ctx, proposal.number))
+    votes = votes_on(ctx, proposal.number)
+    tally = Tally(electors, votes)
     _announce_vote(ctx, cast, tally, number=proposal.number)
-    if tally.passes:
+    if tally.passes and not leaving.lacks_witness(later_actions.load_action(ctx, proposal).action, votes):
         return _carry_out(ctx, proposal)
     return _close(ctx, proposal, Status.REJECTED) if tally.cannot_pass else proposal
 

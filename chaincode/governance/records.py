@@ -179,6 +179,12 @@ class Observer(Record, frozen=True, kw_only=True):
     node_id: NodeId
 
 
+class ObserverOwners(Record, frozen=True, kw_only=True):
+    """The organisation that runs each of some nodes, by the node's ID."""
+
+    owners: dict[NodeId, Name]
+
+
 class Rules(Record, frozen=True, kw_only=True):
     """The contracts in force from a height on: a version of Wattloom's, and the members' plug-ins."""
 

@@ -29,8 +29,7 @@ from chaincode.metering.joint_records import (
     SignedCharter,
 )
 from chaincode.metering.records import PeriodRef
-from chaincode.registry import keys as registry_keys
-from chaincode.registry.organisations import require_member
+from chaincode.registry.organisations import is_member, require_member
 
 
 def sign_charter(ctx: Context, request: Charter) -> SignedCharter:
@@ -156,7 +155,7 @@ def is_removed(ctx: Context, organisation: str) -> bool:
     """Tell whether a charter's member was voted out of the ledger. Rules 4 take no notice of that."""
     if ctx.rules_version < REMOVED_MEMBERS_LEAVE_CHARTERS:
         return False
-    return not ctx.within("registry").state.exists(registry_keys.organisation(organisation))
+    return not is_member(ctx, organisation)
 
 
 def _dismiss_removed(ctx: Context, signed: SignedCharter) -> SignedCharter:

@@ -11,6 +11,7 @@ from chaincode.metering.kept import closes_s, load_period
 from chaincode.metering.periods import check_terms, own_period, period_of
 from chaincode.metering.records import MAX_SLOTS, Period, PeriodRef
 from chaincode.metering.split_records import LateWindow, OfficialSplit, OpenLatePeriod, ReopenPeriod
+from chaincode.registry.organisations import require_before_leaving
 from wattloom import DAY_S
 
 OLDEST_S: Final = 5 * 366 * DAY_S
@@ -25,12 +26,13 @@ def open_late_period(ctx: Context, request: OpenLatePeriod) -> Period:
     NotYetDelivered : it is not over
     PeriodOverlaps : the organisation has, or has had, a period in its slots
     InvalidArgument : it began more than five years ago, or is provisional; or as in `open_period`
-    PriceTooHigh, NotFound : as in `open_period`
+    Forbidden, PriceTooHigh, NotFound : as in `open_period`
     """
     # READ
     period = period_of(ctx, request, previous_end_s=0)
     # CHECK
     require_past_and_free(ctx, period.slot_start_s, period.end_s)
+    require_before_leaving(ctx, period.slot_start_s)
     if request.provisional:
         raise InvalidArgument(reason="a period that is over has final prices")
     check_terms(ctx, period)

@@ -25,6 +25,7 @@ from chaincode.metering.records import (
     Sharing,
     is_peer_to_peer,
 )
+from chaincode.registry.organisations import require_before_leaving
 
 
 def open_period(ctx: Context, request: OpenPeriod) -> Period:
@@ -34,6 +35,7 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
     ------
     PeriodHasBegun : the first slot begins with this block or before
     TooFarAhead : it begins later than the market's horizon
+    Forbidden : it begins after the last day that the organisation has named
     PeriodOverlaps : an earlier period of the organisation ends after it
     InvalidArgument : prices are not one or one per slot; neighbours' energy costs more than the utility's or
         earns less; parts are missing, another organisation's or twice the same home's; or bills are awaited
@@ -50,6 +52,7 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
     if period.slot_start_s <= ctx.block_time_s:
         raise PeriodHasBegun(slot_start_s=period.slot_start_s, block_time_s=ctx.block_time_s)
     require_within_horizon(ctx, period.slot_start_s)
+    require_before_leaving(ctx, period.slot_start_s)
     if period.slot_start_s < latest.end_s:
         raise PeriodOverlaps(latest_end_s=latest.end_s)
     check_terms(ctx, period)

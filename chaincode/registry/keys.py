@@ -9,6 +9,16 @@ def organisation(name: str) -> str:
     return keys.join("organisation", name)
 
 
+def last_day(name: str) -> str:
+    """`last_day/<name>`: the last day that a leaving organisation delivers."""
+    return keys.join("last_day", name)
+
+
+def admission(name: str) -> str:
+    """`admission/<name>`: marks an organisation that was admitted to the running ledger, from rules 10 on."""
+    return keys.join("admission", name)
+
+
 def former_organisation(name: str) -> str:
     """`former/<name>`: an organisation that has left, and the CA that it had."""
     return keys.join("former", name)

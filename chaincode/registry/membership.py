@@ -131,6 +131,13 @@ def admit(
     return client
 
 
+def pretend_membership(overlay: Overlay, organisation: str) -> None:
+    """Let `admit` accept a former member's clients. The overlay must never be committed."""
+    former = overlay.get(REGISTRY, keys.former_organisation(organisation))
+    if former is not None:
+        overlay.put(REGISTRY, keys.organisation(organisation), former)
+
+
 def _is_authorised(overlay: Overlay, client: Client) -> bool:
     """Tell whether the home's certificate that authorised an agent key is still active; True for others."""
     if client.mandate is None:

@@ -5,13 +5,14 @@ certificates of the old CA are accepted until a stated time, so that members can
 A CA that the members replace by vote ends at once, together with all certificates from before.
 """
 
-from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound
-from chaincode.api.versions import ORDINARY_METER_CHAINS, SHARED_METER_ROOTS
+from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, NotFound
+from chaincode.api.versions import ORDINARY_METER_CHAINS, SHARED_METER_ROOTS, TERMS_FOLLOW_MEMBERS
 from chaincode.registry import keys, origins
 from chaincode.registry.errors import CertificateRefused
 from chaincode.registry.membership import check_authority, rejections_as
 from chaincode.registry.records import (
     FormerAuthority,
+    LastDay,
     Manufacturer,
     Organisation,
     OrganisationId,
@@ -22,6 +23,7 @@ from identity.device_chains import verify_root
 from identity.digests import client_id, succession_statement
 from identity.errors import Code
 from identity.signatures import VerifyingKey
+from wattloom import DAY_S
 
 REGISTRY = "registry"
 
@@ -52,6 +54,10 @@ def admit_organisation(ctx: Context, request: Organisation) -> None:
     if former is not None:
         registry.state.delete(former_key)
     registry.state.put(key, request)
+    if ctx.rules_version >= TERMS_FOLLOW_MEMBERS:
+        registry.state.put(
+            keys.admission(request.organisation), OrganisationId(organisation=request.organisation)
+        )
     registry.emit("organisation_added", request)
 
 
@@ -69,6 +75,8 @@ def dismiss_organisation(ctx: Context, name: str) -> None:
     # WRITE
     former = Organisation(organisation=name, ca_certificate=organisation.ca_certificate)
     registry.state.delete(key)
+    if registry.state.exists(keys.last_day(name)):  # it would stop the organisation if that came back
+        registry.state.delete(keys.last_day(name))
     registry.state.put(keys.former_organisation(name), former)
     registry.emit("organisation_removed", former)
 
@@ -106,8 +114,28 @@ def _check_root(request: Manufacturer, *, is_rules_5: bool) -> None:
 
 def require_member(ctx: Context, name: str) -> None:
     """Raise `NotFound` unless the organisation is on the ledger."""
-    if not ctx.within(REGISTRY).state.exists(keys.organisation(name)):
+    if not is_member(ctx, name):
         raise NotFound(key=f"{REGISTRY}:{keys.organisation(name)}")
+
+
+def is_member(ctx: Context, name: str) -> bool:
+    """Tell whether an organisation is on the ledger."""
+    return ctx.within(REGISTRY).state.exists(keys.organisation(name))
+
+
+def is_former_member(ctx: Context, name: str) -> bool:
+    """Tell whether an organisation has been removed, and has not come back."""
+    return ctx.within(REGISTRY).state.exists(keys.former_organisation(name))
+
+
+def require_before_leaving(ctx: Context, start_s: int) -> None:
+    """Raise `Forbidden` if a period begins after the last day that the caller's organisation has named."""
+    announced = ctx.within(REGISTRY).state.find(keys.last_day(ctx.caller.organisation), LastDay)
+    if announced is None or announced.day is None:
+        return
+    # The ledger knows no time zone. From UTC-11 to UTC+12, only later days begin at or after noon UTC.
+    if start_s >= announced.day * DAY_S + DAY_S // 2:
+        raise Forbidden(needed="a day up to the organisation's last day")
 
 
 def list_members(ctx: Context) -> list[str]:

@@ -326,6 +326,12 @@ class OrganisationId(Record, frozen=True, kw_only=True):
     organisation: Name
 
 
+class LastDay(Record, frozen=True, kw_only=True):
+    """The last day that an organisation delivers, counted from 1970 in its time zone; None if it stays."""
+
+    day: Annotated[int, Meta(ge=0, le=100_000)] | None
+
+
 class Replacement(Record, frozen=True, kw_only=True):
     """The replacement of an organisation's CA by vote. `generation` counts the replacements, from 1."""
 

@@ -8,6 +8,10 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Party
 from chaincode.api import Page
 from chaincode.api.versions import NEWEST_RULES
+from chaincode.auction.guests import Guests
+from chaincode.escrow.hold_nodes import TermStatus
+from chaincode.escrow.purses import MemberPurses
+from chaincode.governance.leaving import Departure
 from chaincode.governance.messages import (
     AddOrganisation,
     AddValidator,
@@ -30,8 +34,16 @@ from chaincode.governance.messages import (
     UpgradeView,
     Validators,
 )
-from chaincode.governance.records import Admission, ConsensusLimits, Incident, MarketRules, Observer, Software
-from chaincode.registry.records import Manufacturer, Organisation
+from chaincode.governance.records import (
+    Admission,
+    ConsensusLimits,
+    Incident,
+    MarketRules,
+    Observer,
+    ObserverOwners,
+    Software,
+)
+from chaincode.registry.records import LastDay, Manufacturer, Organisation, OrganisationId
 from network.chain.block import Block
 from network.chain.validator_key import ValidatorKey
 from network.client import Refused
@@ -184,6 +196,24 @@ def test_members_of_an_organisation_that_was_dismissed_are_strangers(town, assem
             assert refused(admin, NOTHING_NEW) == ("NOT_AN_ELECTOR", {"organisation": name})
     refusal = carla.refusal("accounts:open", Party(party_id=carla.party_id))
     assert (refusal.code, refusal.details) == ("UNKNOWN_ORGANISATION", {"organisation": name})
+
+
+def test_a_member_names_its_last_day_and_leaves_with_a_final_statement(town, assembly):
+    cooperative = authority(town.name("cooperative"))
+    name = cooperative.organisation
+    admin = cooperative.issue_client("admin", role="consortium-admin", not_before_s=START_S)
+    admin = town.acting(admin, f"{name}.admin")
+    north, named = assembly.admins["north"], OrganisationId(organisation=name)
+    with assembly.admitted(cooperative):
+        admin.submit("governance:name_last_day", LastDay(day=30_000))
+        admin.submit("governance:name_observers", ObserverOwners(owners={"ab" * 20: name}))
+        assert north.query("governance:read_observer_owners", None, ObserverOwners).owners["ab" * 20] == name
+        assert north.query("governance:read_departure", named, Departure).last_day == 30_000
+        assert north.query("auction:list_guests", named, Guests).organisations == []
+        assert north.query("escrow:read_member_purses", named, MemberPurses).total_nano == 0
+    assert north.query("governance:read_departure", named, Departure).final.debts == []
+    assert "ab" * 20 not in north.query("governance:read_observer_owners", None, ObserverOwners).owners
+    assert not north.query("escrow:read_term_status", None, TermStatus).is_next_due
 
 
 def test_an_upgrade_is_planned_in_time_and_can_be_cancelled(assembly, north):
