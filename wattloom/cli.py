@@ -38,6 +38,7 @@ COMMANDS: Final = {
     "meter": "market.commands.meter.main:app",
     "negotiate": "market.commands.negotiate:app",
     "network": "network.consortium.commands:app",
+    "neutral": "market.commands.neutral:app",
     "purse": "market.commands.purse:app",
     "query": "network.call_commands:query_app",
     "readings": "market.commands.readings:app",
@@ -72,6 +73,7 @@ SUMMARIES: Final = {
     "meter": "Run the reference smart meter: sign readings and receipts.",
     "negotiate": "Run the servers that carry homes' encrypted negotiations.",
     "network": "Create, run, back up and govern a network of validators.",
+    "neutral": "Run the validator and the hold node of a member without a market, such as a municipality.",
     "purse": "Pay neighbours from purses: prepaid accounts under pseudonyms.",
     "query": "Query a contract, and show its answer.",
     "readings": "Check meter files, and convert them.",
@@ -91,6 +93,7 @@ PANELS: Final[Panels] = {
     "Ledger and network": (
         "ledger",
         "network",
+        "neutral",
         "identity",
         "submit",
         "query",

@@ -11,7 +11,8 @@ from typing import Final
 
 from chaincode.api import NotFound, Record
 from chaincode.api.records import organisation_of
-from chaincode.escrow.hold_nodes import TERM_S
+from chaincode.api.versions import TERMS_FOLLOW_MEMBERS
+from chaincode.escrow.hold_nodes import TERM_S, TermStatus
 from chaincode.escrow.purses import SIGN_S
 from chaincode.escrow.records import (
     OpenSeries,
@@ -155,15 +156,25 @@ class Duties:
                 await self._ledger.ask(frozen.purse, frozen.term)
 
     async def _open_terms(self) -> None:
-        """Open the next term when half of the newest one has passed. Any node may do this for all nodes.
+        """Open the next term when it is due. Any node may do this for all nodes.
 
         The members open the first one, when all their nodes are registered.
         """
         while True:
-            newest = await self._newest_term()
-            if newest is not None and self._ledger.clock.contracts_s() > newest.ends_at_s - TERM_S // 2:
+            if await self._is_next_term_due():
                 await self._submit("escrow:open_term", None)
             await asyncio.sleep(EVERY_S)
+
+    async def _is_next_term_due(self) -> bool:
+        """Tell whether half of the newest term has passed, or the members have changed."""
+        newest = await self._newest_term()
+        if newest is None:
+            return False
+        if self._ledger.clock.contracts_s() > newest.ends_at_s - TERM_S // 2:
+            return True
+        if (await self._client.describe()).rules_version < TERMS_FOLLOW_MEMBERS:
+            return False
+        return (await self._client.evaluate("escrow:read_term_status", None, TermStatus)).is_next_due
 
     async def _newest_term(self) -> Term | None:
         try:
@@ -175,7 +186,11 @@ class Duties:
 
     async def _begin_term(self, term: Term) -> None:
         """Publish the keys that sign this term's purses, and delete the commitments of ended terms."""
-        await asyncio.to_thread(self._tree.forget, first_term=await self._ledger.first_term(term, at_least=2))
+        first = await self._ledger.first_term(term, at_least=2)
+        earlier = [await self._ledger.term(number) for number in range(first, term.number)]
+        have_served = {node.organisation for each in earlier for node in each.nodes}
+        self._ledger.former_members = have_served - {node.organisation for node in term.nodes}
+        await asyncio.to_thread(self._tree.forget, first_term=first)
         await self._signed.forget(term)
         for amount_nano in self._amounts:
             key = await asyncio.to_thread(self._folder.make_series_key, term.number, amount_nano)

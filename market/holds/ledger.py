@@ -44,11 +44,17 @@ REAL_TIME: Final = LedgerTime()
 
 
 class LedgerViews:
-    """A hold node's cache of the ledger: terms and series, which never change, and purses as last read."""
+    """A hold node's cache of the ledger: terms and series, which never change, and purses as last read.
+
+    Attributes
+    ----------
+    former_members : the organisations that have a node in a running term, but have left since
+    """
 
     def __init__(self, chain_id: str, client: AsyncClient, clock: LedgerTime = REAL_TIME) -> None:
         self.clock: Final = clock
         self.client: Final = client
+        self.former_members: set[str] = set()
         self._chain_id = chain_id
         self._terms: dict[int, Term] = {}
         self._series: dict[SeriesRef, Series] = {}

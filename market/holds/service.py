@@ -28,6 +28,7 @@ from chaincode.escrow.records import (
     Withdraw,
 )
 from chaincode.escrow.statements import commitment_id, verify_own
+from chaincode.registry.errors import UnknownOrganisation
 from chaincode.registry.records import Binding, CertificateStanding
 from identity.digests import client_id
 from identity.parsing import describe
@@ -121,6 +122,8 @@ class HoldService:
     async def _hold(self, wanted: Held, before: list[Held]) -> bytes:
         """Sign against the cached view of the purse; if that lacks funds, read the ledger and try again."""
         commitment = wanted.commitment
+        if (organisation := organisation_of(commitment.purse)) in self._ledger.former_members:
+            raise UnknownOrganisation(organisation=organisation)
         term = await self._ledger.term(commitment.term)
         view = await self._ledger.purse(commitment, wanted.opening)
         try:

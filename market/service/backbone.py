@@ -3,15 +3,15 @@
 from contextlib import AsyncExitStack, aclosing
 from typing import Final
 
-from chaincode.api.versions import SERVERS_PUBLISHED
 from chaincode.registry.servers import MemberServers, PageOfServers, ServerContact
 from identity.errors import IdentityRejected
 from identity.parsing import load_certificate
 from identity.tls import TlsFolder
 from market.negotiation.mailbox import silent_servers
+from market.negotiation.routing import COPIES
 from market.negotiation.server import BackboneServer
 from market.service.health.moment import some_of
-from market.service.hold_node import LOOK_S, NotReady, needs_vote
+from market.service.hold_node import LOOK_S, NotReady
 from market.service.market import Market
 from market.service.private_trading import trading_facts
 from market.storage import own_servers
@@ -27,8 +27,15 @@ BACKBONE: Final = Task(
     "backbone",
     "Homes that trade privately on their pages: offers, holds and payments wait.",
     "Remove the cause that the check names.",
-    does="all backbone servers answer",
+    does="enough backbone servers answer",
     fails_as=State.WARNING,
+)
+SPARE_BACKBONE: Final = Task(
+    Part.MARKET,
+    "spare_backbone",
+    "Homes that trade privately: some offers are not delivered once two backbone servers do not answer.",
+    "Remove the cause that the check names.",
+    does="all backbone servers answer",
 )
 ADDRESSES: Final = Task(
     Part.MARKET,
@@ -68,8 +75,6 @@ async def _publish(market: Market) -> None:
 
 
 async def _published(market: Market) -> dict[str, MemberServers]:
-    if (await market.utility.describe()).rules_version < SERVERS_PUBLISHED:
-        raise NotReady(needs_vote())
     listed = list_all_async(market.utility, "registry:list_servers", PageOfServers(), MemberServers)
     return {each.organisation: each async for each in listed}
 
@@ -93,17 +98,21 @@ class _BackboneKeeper:
         await self._stack.aclose()
 
     async def step(self) -> None:
-        """Follow the members' servers on the ledger, and raise `NotReady` if one does not answer."""
+        """Follow the members' servers on the ledger, and raise `NotReady` if too few answer."""
         town = self._market.town
         if own_servers.runs_backbone(town):
             await self._follow_ledger()
         backbone = trading_facts(town).backbone
-        if silent := await silent_servers(backbone):
-            servers = some_of([f"{name} ({backbone.addresses[name]})" for name in silent])
-            remedy = Remedy("start each of them, or ask its organisation to")
-            raise NotReady(
-                Message("these backbone servers do not answer: %(servers)s", servers=servers, remedy=remedy)
-            )
+        silent = await silent_servers(backbone)
+        if not silent:
+            self._market.tasks.works(SPARE_BACKBONE)
+            return
+        servers = some_of([f"{name} ({backbone.addresses[name]})" for name in silent])
+        remedy = Remedy("start each of them, or ask its organisation to")
+        message = Message("these backbone servers do not answer: %(servers)s", servers=servers, remedy=remedy)
+        self._market.tasks.report(SPARE_BACKBONE.warning(message))
+        if len(silent) >= min(COPIES, len(backbone.addresses)):  # so many servers have each inbox
+            raise NotReady(message)
 
     async def _follow_ledger(self) -> None:
         """Start the server, and again whenever the list changes, because that changes all routes."""

@@ -4,7 +4,6 @@ import asyncio
 from contextlib import AsyncExitStack
 from typing import Final
 
-from chaincode.api.versions import SERVERS_PUBLISHED
 from chaincode.escrow.errors import TermTooEarly
 from chaincode.escrow.hold_nodes import TERM_S, RegisteredNodes
 from chaincode.escrow.records import HoldNode, Term, TermRef
@@ -31,8 +30,15 @@ HOLD_NODES: Final = Task(
     "hold_nodes",
     "Homes that trade privately on their pages: offers, holds and payments wait.",
     "Remove the cause that the check names.",
-    does="a term is open, and all its hold nodes answer",
+    does="a term is open, and enough of its hold nodes answer",
     fails_as=State.WARNING,
+)
+SPARE_HOLD_NODES: Final = Task(
+    Part.MARKET,
+    "spare_hold_nodes",
+    "Homes that trade privately: holds stop once a third of the hold nodes do not answer.",
+    "Remove the cause that the check names.",
+    does="all hold nodes answer",
 )
 
 
@@ -62,26 +68,21 @@ class _HoldNodeKeeper:
         market = self._market
         if runs_hold_node(market.town) and self._server is None:
             self._own = prepare_hold_node(market.town).registration()
-        registered = None
         try:
-            if (await market.utility.describe()).rules_version >= SERVERS_PUBLISHED:
-                registered = await self._register()
+            registered = await self._register()
         finally:  # A node may open the next term when it starts, so its key is registered first.
             if self._own is not None:
                 await self._serve()
         term = await find_record(market.utility, "escrow:read_term", TermRef(), Term)
-        if term is None and self._own is not None and registered is not None and not registered.missing:
+        if term is None and self._own is not None and not registered.missing:
             term = await self._open_first_term()
         if term is None or term.ends_at_s < market.clock.seconds():
             raise NotReady(self._why_no_term(registered))
         self._require_seat(term, registered)
-        answers = await asyncio.gather(*map(_answers, term.nodes))
-        silent = [node for node, answer in zip(term.nodes, answers, strict=True) if not answer]
-        if silent:
-            nodes = some_of([f"{node.organisation} ({node.address})" for node in silent])
-            remedy = Remedy("start each of them, or ask its organisation to")
-            raise NotReady(Message("these hold nodes do not answer: %(nodes)s", nodes=nodes, remedy=remedy))
-        if registered is not None and len(registered.nodes) <= 2 * len(registered.missing):
+        await self._require_quorum(term)
+        # A newcomer has the first half of the term to start its node.
+        is_next_due = market.clock.seconds() > term.ends_at_s - TERM_S // 2
+        if is_next_due and len(registered.nodes) <= 2 * len(registered.missing):
             raise NotReady(
                 Message(
                     "no term can follow after %(day)s, because these members have no hold node: %(members)s",
@@ -90,6 +91,21 @@ class _HoldNodeKeeper:
                     remedy=Remedy("ask them to run one"),
                 )
             )
+
+    async def _require_quorum(self, term: Term) -> None:
+        """Raise `NotReady` if too few of the term's nodes answer, and only warn while the others suffice."""
+        answers = await asyncio.gather(*map(_answers, term.nodes))
+        silent = [node for node, answer in zip(term.nodes, answers, strict=True) if not answer]
+        tasks = self._market.tasks
+        if not silent:
+            tasks.works(SPARE_HOLD_NODES)
+            return
+        nodes = some_of([f"{node.organisation} ({node.address})" for node in silent])
+        remedy = Remedy("start each of them, or ask its organisation to")
+        message = Message("these hold nodes do not answer: %(nodes)s", nodes=nodes, remedy=remedy)
+        tasks.report(SPARE_HOLD_NODES.warning(message))
+        if sum(answers) < term.quorum:
+            raise NotReady(message)
 
     async def _register(self) -> RegisteredNodes:
         """Register the service's node, unless the administrator has chosen another; return all nodes."""
@@ -132,9 +148,7 @@ class _HoldNodeKeeper:
                 raise
         return await find_record(utility, "escrow:read_term", TermRef(), Term)
 
-    def _why_no_term(self, registered: RegisteredNodes | None) -> Message:
-        if registered is None and self._own is not None:
-            return needs_vote()
+    def _why_no_term(self, registered: RegisteredNodes) -> Message:
         town = self._market.town
         folder = town.path / (town.settings.trading.hold_node or HOLD_NODE)
         command = ["wattloom", "hold", "open-term", folder, "--as", town.keys / "bank"]
@@ -142,7 +156,7 @@ class _HoldNodeKeeper:
             "wait until all have started their markets, or open a term once more than two thirds have a node",
             command=command,
         )
-        if registered is None or not registered.missing:
+        if not registered.missing:
             return Message("no term is open", remedy=remedy)
         return Message(
             "no term is open, because these members have no hold node yet: %(members)s",
@@ -150,15 +164,13 @@ class _HoldNodeKeeper:
             remedy=remedy,
         )
 
-    def _require_seat(self, term: Term, registered: RegisteredNodes | None) -> None:
+    def _require_seat(self, term: Term, registered: RegisteredNodes) -> None:
         """Raise `NotReady` unless the term lists the organisation's present node."""
         market, own = self._market, self._own
         keys = {node.organisation: node.public_key for node in term.nodes}
         if (key := keys.get(market.settings.organisation)) and (own is None or key == own.public_key):
             return
-        if registered is None and own is not None:
-            raise NotReady(needs_vote())
-        if registered is not None and market.settings.organisation in registered.missing:
+        if market.settings.organisation in registered.missing:
             raise NotReady(Message("your hold node is not registered", remedy=self._ask_administrator()))
         day = market.day(term.ends_at_s - TERM_S // 2)
         raise NotReady(Message("your hold node is new, and serves from the next term on %(day)s", day=day))
@@ -168,15 +180,6 @@ class _HoldNodeKeeper:
         folder = town.path / (town.settings.trading.hold_node or HOLD_NODE)
         command = ["wattloom", "hold", "register", folder, "--as", "ADMIN"]
         return Remedy("register the market's node with the administrator's key", command=command)
-
-
-def needs_vote() -> Message:
-    """Say that the ledger's rules are too old for a market to publish its servers."""
-    return Message(
-        "a market can publish its servers only under rules %(rules)s or later",
-        rules=SERVERS_PUBLISHED,
-        remedy=Remedy("ask the members to vote for these rules"),
-    )
 
 
 async def _answers(node: HoldNode) -> bool:

@@ -1,7 +1,7 @@
 """The committed state of the ledger, and the checks of a signed call against it."""
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -21,7 +21,7 @@ from chaincode.governance.seats import governance_of
 from chaincode.plugins.guard import GuardedPlugin
 from chaincode.plugins.trial.runner import can_be_tried
 from chaincode.registry.errors import CertificateExpired, ClientRevoked
-from chaincode.registry.membership import Client, admit, find_client
+from chaincode.registry.membership import Client, admit, find_client, pretend_membership
 from network.application import rules as rule_books
 from network.application.admission import Admission
 from network.application.execution import LedgerFacts
@@ -59,7 +59,7 @@ class CommittedState:
     """The part of `Application` that only reads, and that any thread may use at any time.
 
     An engine that rests sets `rested_until_s`; see `time_s`. Each block replaces `facts` as a whole, so read
-    it once if you need several facts of the same block.
+    it once if you need several facts of the same block. A network's node sets `operator`; see `_for_reading`.
     """
 
     def __init__(self, store: Store, rules: RuleBook | None) -> None:
@@ -69,6 +69,7 @@ class CommittedState:
         self.admission = Admission()
         self.facts = self._read_facts()
         self.rested_until_s: Callable[[], int] = lambda: 0
+        self.operator = ""
         self.load_payload: Callable[[str], bytes | None] = lambda _: None
 
     @contextmanager
@@ -140,6 +141,11 @@ class CommittedState:
         with self.store.snapshot() as snapshot:
             return consensus.observer_admitted(self.world.reader(snapshot), node_id)
 
+    def refused_peers(self, node_ids: Iterable[str]) -> set[str]:
+        """Return those of some nodes that may not connect."""
+        with self.store.snapshot() as snapshot:
+            return consensus.refused_observers(self.world.reader(snapshot), node_ids)
+
     def anybody_may_follow(self) -> bool:
         """Tell whether the members have opened the ledger to everybody."""
         with self.store.snapshot() as snapshot:
@@ -158,7 +164,7 @@ class CommittedState:
         """Return the member who signed; raise a `MembershipRefusal` if it is no member any more."""
         with self.overlay() as overlay:
             return admit(
-                overlay,
+                self._for_reading(overlay),
                 tx.creator,
                 tx.certificates,
                 at_s=self.time_s(),
@@ -219,7 +225,16 @@ class CommittedState:
         """Authenticate a query, allowing for a ledger whose time is far behind the clock."""
         time_s = self.time_s()
         latest_s = max(time_s, int(time.time())) + MAX_VALIDITY_S
-        return self._judge_signer(overlay, tx, time_s=time_s, latest_s=latest_s)
+        return self._judge_signer(self._for_reading(overlay), tx, time_s=time_s, latest_s=latest_s)
+
+    def _for_reading(self, overlay: Overlay) -> Overlay:
+        """Return a query's overlay, in which the node's operator is a member even if it has been removed.
+
+        Its own node has no later blocks, and its homes still need proofs of their old bills.
+        """
+        if self.operator:
+            pretend_membership(overlay, self.operator)
+        return overlay
 
     def _judge_signer(
         self, overlay: Overlay, tx: SignedTransaction, *, time_s: int, latest_s: int | None = None

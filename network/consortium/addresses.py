@@ -62,13 +62,39 @@ def other_nodes(network: NetworkFolder) -> list[NodeAddress]:
     """Return the known nodes whose folders are elsewhere. May raise `FolderError`."""
     found = {each.node: each for each in (*_founders_nodes(network), *_recorded(network))}
     here = {node.name for node in network.nodes()}
-    return [each for name, each in found.items() if name not in here]
+    former = _former_members(network)
+    return [each for name, each in found.items() if name not in here and each.organisation not in former]
+
+
+def forget_member(network: NetworkFolder, organisation: str) -> None:
+    """Stop dialling a former member's nodes, and leave them out of the known ones from now on."""
+    known = (*map(address_of, network.nodes()), *other_nodes(network))
+    theirs = {node.node_id for node in known if node.organisation == organisation}
+    for node in network.nodes():
+        settings = node.settings()
+        peers = tuple(peer for peer in settings.peers if peer.partition("@")[0] not in theirs)
+        if peers != settings.peers:
+            node.write_settings(replace(settings, peers=peers))
+    # The founding file cannot change, because all founders have confirmed it.
+    _write_former_members(network, _former_members(network) | {organisation})
+
+
+def _former_members(network: NetworkFolder) -> set[str]:
+    path = network.former_members_path
+    return set(path.read_text().split()) if path.exists() else set()
+
+
+def _write_former_members(network: NetworkFolder, names: set[str]) -> None:
+    write_whole(network.former_members_path, "".join(f"{name}\n" for name in sorted(names)).encode())
 
 
 def record_addresses(network: NetworkFolder, addresses: Sequence[NodeAddress]) -> None:
     """Add nodes to `addresses.json`, or replace their entries."""
     found = {each.node: each for each in (*_recorded(network), *addresses)}
     write_whole(network.addresses_path, msgspec.json.format(msgspec.json.encode([*found.values()])) + b"\n")
+    returned = _former_members(network) & {each.organisation for each in addresses}
+    if returned:
+        _write_former_members(network, _former_members(network) - returned)
 
 
 def set_peer(network: NetworkFolder, address: NodeAddress, *, add: bool) -> None:

@@ -1,20 +1,15 @@
 """A member's side of a joining: it checks the application, votes, and records the newcomer's address."""
 
-from collections.abc import Callable
 from hashlib import sha256
 from pathlib import Path
 
-from chaincode.governance.errors import AlreadyVoted, ProposalClosed
 from chaincode.governance.messages import (
     Action,
     AddOrganisation,
     AddValidator,
-    CastVote,
     PageRequest,
     Parameters,
     Proposal,
-    ProposalNumber,
-    Propose,
     RemoveOrganisation,
     SetObservers,
     Status,
@@ -23,23 +18,22 @@ from chaincode.governance.messages import (
 from chaincode.governance.records import Admission
 from identity import files
 from identity.credentials import to_pem
-from network.client import Client, Refused, list_all
+from network.client import Client, list_all
 from network.consortium.addresses import address_of, other_nodes, record_addresses, set_peer
 from network.consortium.errors import JoiningRefused
 from network.consortium.gateways import root_certificates
 from network.consortium.governance import (
+    Progress,
     administrator_client,
     is_same_fingerprint,
-    outcome,
-    submit_patiently,
-    view_proposal,
+    proposals_of,
+    support,
 )
 from network.consortium.joining import Application
 from network.consortium.layout import MAX_PORT, NetworkFolder, write_whole
 from network.consortium.parts import read_file, verify_part
+from network.consortium.removing import name_observers
 from network.consortium.spec import PORTS_PER_NODE
-
-Progress = Callable[[str], None]
 
 
 def read_application(network: NetworkFolder, path: Path, *, fingerprint: str) -> Application:
@@ -89,7 +83,8 @@ def admit(network: NetworkFolder, application: Application, voter: str, *, tell:
         if observers.admission is Admission.LISTED:
             actions.append(SetObservers(admission=Admission.LISTED, add=[application.address.node_id]))
         passed = [
-            bool(_proposals(client, action, Status.EXECUTED)) or _support(client, action, application, tell)
+            bool(proposals_of(client, action, Status.EXECUTED))
+            or support(client, action, _reason(application), tell)
             for action in actions
         ]
     if not all(passed):
@@ -98,24 +93,41 @@ def admit(network: NetworkFolder, application: Application, voter: str, *, tell:
     write_whole(network.gateway_roots_path, to_pem(tuple(roots)), mode=files.PUBLIC)
     if all(each.node != application.address.node for each in other_nodes(network)):  # it may have moved since
         record_addresses(network, [application.address])
+    with administrator_client(network, voter) as client:
+        name_observers(client, network)
     return True
 
 
-def offer_seat(network: NetworkFolder, application: Application, voter: str, *, tell: Progress) -> bool:
-    """Vote to make an admitted newcomer's node a validator, and return whether the vote has passed."""
+def offer_seat(
+    network: NetworkFolder,
+    application: Application,
+    voter: str,
+    *,
+    instead_of: str | None = None,
+    tell: Progress,
+) -> bool:
+    """Vote to make a newcomer's node a validator, and return whether the vote has passed."""
     founder, node = application.signed.founder, application.signed.founder.nodes[0]
     action = AddValidator(
-        organisation=founder.organisation, node=node.name, public_key=node.validator_key, node_id=node.node_id
+        organisation=founder.organisation,
+        node=node.name,
+        public_key=node.validator_key,
+        node_id=node.node_id,
+        instead_of=instead_of,
     )
     with administrator_client(network, voter) as client:
         known = client.evaluate("governance:read_validators", None, Validators)
         seats = (*known.seats, *(offer.seat for offer in known.offers))
         is_offered = any(seat.public_key == node.validator_key for seat in seats)
-        is_offered = is_offered or _support(client, action, application, tell)
+        is_offered = is_offered or support(client, action, _reason(application), tell)
     for address in other_nodes(network):
         if address.node == node.name:
             set_peer(network, address, add=True)
     return is_offered
+
+
+def _reason(application: Application) -> str:
+    return f"application {application.fingerprint}"
 
 
 def _require_not_removed(client: Client, organisation: str) -> None:
@@ -134,29 +146,3 @@ def _require_not_removed(client: Client, organisation: str) -> None:
             f"{organisation} was removed by proposal {removal}: to readmit it, propose `add_organisation` "
             "with the CA that it had, or let it apply under another name"
         )
-
-
-def _support(client: Client, action: Action, application: Application, tell: Progress) -> bool:
-    """Vote for an action, proposing it if nobody has; return whether it has been carried out."""
-    if waiting := _proposals(client, action, Status.OPEN):
-        number = waiting[0]
-    else:
-        wish = Propose(action=action, text=f"application {application.fingerprint}")
-        own = client.submit("governance:propose", wish, Proposal).result.number
-        number = min([own, *_proposals(client, action, Status.OPEN)])
-        if number != own:  # another member has proposed it at the same moment
-            client.submit("governance:withdraw", ProposalNumber(number=own), Proposal)
-    try:
-        submit_patiently(client, "governance:vote", CastVote(number=number, approve=True), Proposal)
-    except Refused as refused:
-        if refused.code not in (AlreadyVoted.code, ProposalClosed.code):
-            raise
-    view = view_proposal(client, number)
-    tell(f"{action.__struct_config__.tag}: {outcome(view)}")
-    return view.proposal.status is Status.EXECUTED
-
-
-def _proposals(client: Client, action: Action, status: Status) -> list[int]:
-    """Return the numbers of the proposals of exactly this action that have a status."""
-    found = list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal)
-    return [each.number for each in found if (each.action, each.status) == (action, status)]

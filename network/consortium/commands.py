@@ -26,6 +26,7 @@ from network.consortium import (
     founding_commands,
     governance_commands,
     hash_seed_commands,
+    leaving_commands,
     member_commands,
     private_data_commands,
     processes,
@@ -250,6 +251,7 @@ app = Commands(
         "Set up": ("init", "from-solo", "add-observer", "export", "install-engine", "hash-secret"),
         "Found with each organisation's own keys": ("prepare", "assemble", "review", "confirm"),
         "Join a running network": ("invite", "apply", "admit", "join"),
+        "Leave a network": ("leave", "checklist", "remove-member"),
         "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs", "renew", "set-host"),
         "Backup and disk": ("backup", "recovery-code", "restore", "use-snapshot", "rollback", "compact"),
         "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
@@ -295,17 +297,16 @@ def init(
     from network.application.rules import installed_rules
     from network.consortium.create import create_network
     from network.consortium.spec import load_spec, spec_for
+    from network.signing import single_points_of_failure
 
     if spec and organisation:
         fail("--organisation: the file of --spec names the members; give only one of the two")
     wanted = spec_for(organisation) if organisation else load_spec(spec)
     for warning in wanted.warnings():
         warn(warning)
-    if stoppers := wanted.sole_stoppers():
-        warn(
-            f"each of {', '.join(stoppers)} can stop the ledger alone, because it has at least a third of "
-            "the validators; that ends with four organisations of equal size"
-        )
+    validators = {member.name: member.validators for member in wanted.members}
+    for weakness in single_points_of_failure(validators, hold_nodes=list(validators)):
+        warn(weakness)
     plugins = installed_rules().newest_plugins
     for finding in plugin_findings(plugins):
         warn(finding)
@@ -508,6 +509,9 @@ app.command("invite")(member_commands.invite_command)
 app.command("apply")(member_commands.apply_command)
 app.command("admit")(member_commands.admit_command)
 app.command("join")(member_commands.join_command)
+app.command("leave")(leaving_commands.leave_command)
+app.command("checklist")(leaving_commands.checklist_command)
+app.command("remove-member")(leaving_commands.remove_member_command)
 app.command("renew")(member_commands.renew_command)
 app.command("hash-secret")(hash_seed_commands.hash_secret_command)
 app.command("set-host")(member_commands.set_host_command)

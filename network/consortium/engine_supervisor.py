@@ -3,12 +3,15 @@
 CometBFT v0.39 resolves its peers' names only when it starts. It dials a lost peer every few seconds for about
 two minutes, then at intervals that triple, and after a day no more. Source: `p2p/switch.go`,
 `reconnectToPeer`. So the node asks it to dial each missing peer again, which also resolves the name anew.
+
+CometBFT asks the application about a peer only when that connects, and has no call that drops one. So the
+node restarts it as soon as a block has ended a connected peer's admission.
 """
 
 import asyncio
 import errno
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -39,17 +42,24 @@ class EngineSupervisor:
 
     Attributes
     ----------
-    peers : `id@host:port` of the nodes that it is to stay connected to, as `node.json` names them now
+    peers : `id@host:port` of the nodes that it is to stay connected to, as `node.json` names them now,
+        unless the ledger refuses them
     seats, survey : the active validators and the node's view of the others, as of the last check
     """
 
     def __init__(
-        self, start: Callable[[], EngineProcess], folder: NodeFolder, engine: CometEngine, store: Store
+        self,
+        start: Callable[[], EngineProcess],
+        folder: NodeFolder,
+        engine: CometEngine,
+        store: Store,
+        refused_peers: Callable[[Iterable[str]], set[str]],
     ) -> None:
         self._start = start
         self._folder = folder
         self._engine = engine
         self._store = store
+        self._refused_peers = refused_peers
         self._settings = folder.settings()
         self._rpc = RpcClient(f"unix://{folder.rpc_socket}", timeout_s=LOOK_S)
         self._surveyor = Surveyor(self._rpc)
@@ -69,8 +79,16 @@ class EngineSupervisor:
         """Check the peers for ever. Only a node that has been stalled for `CUT_OFF_S` restarts its engine."""
         progress = self._progress()
         progress_s = time.monotonic()
+        has_refused_peer = self._follow_admissions()
         while True:
-            await asyncio.sleep(LOOK_S)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(has_refused_peer.wait(), LOOK_S)
+            if refused := self._refused_peers(self.survey.quiet_s):
+                log.warning(
+                    "the engine starts again, to drop peers that are no longer admitted", peers=refused
+                )
+                await self._restart()
+            has_refused_peer.clear()
             stuck = await asyncio.to_thread(self._try_repair)
             if self._progress() != progress:
                 progress = self._progress()
@@ -78,9 +96,25 @@ class EngineSupervisor:
             elif stuck and time.monotonic() - progress_s > CUT_OFF_S:
                 if await asyncio.to_thread(resolves, self._settings.host):
                     log.warning("no block comes: the engine starts again, to dial its peers", missing=stuck)
-                    await asyncio.to_thread(self._process.stop)
-                    self._process = self._start()
+                    await self._restart()
                 progress_s = time.monotonic()
+
+    def _follow_admissions(self) -> asyncio.Event:
+        """Return an event that is set by a block after which a connected peer is no longer admitted."""
+        loop = asyncio.get_running_loop()
+        event = asyncio.Event()
+
+        def check_peers(_: object) -> None:
+            if self._refused_peers(self.survey.quiet_s):
+                loop.call_soon_threadsafe(event.set)
+
+        self._engine.follow(check_peers)
+        return event
+
+    async def _restart(self) -> None:
+        self.survey = Survey()
+        await asyncio.to_thread(self._process.stop)
+        self._process = self._start()
 
     def _progress(self) -> object:
         """Return a value that changes while the node makes blocks or rests, and not while it is stalled."""
@@ -100,7 +134,9 @@ class EngineSupervisor:
         """Dial the missing peers, and return those that only a restart of the engine could bring back."""
         self._limit_silence()
         with suppress(FolderError):  # somebody may be editing the file
-            self.peers = self._folder.settings().peers
+            named = {peer.partition("@")[0]: peer for peer in self._folder.settings().peers}
+            refused = self._refused_peers(named)
+            self.peers = tuple(peer for node_id, peer in named.items() if node_id not in refused)
         self._engine.rest.expect_peers(self.peers)
         try:
             self.seats = read_seats(self._store)

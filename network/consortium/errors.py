@@ -4,6 +4,7 @@ ConsortiumError
 ├── FolderError     a folder is no network or node, or is one already
 ├── FoundingRefused  a part or a founding file is altered, incomplete, or not what was agreed
 ├── JoiningRefused   an invitation or application does not fit, or the vote has not passed
+├── LeavingRefused   a member cannot leave, or be removed, as things stand
 ├── NotReady        a node cannot be started as things stand; nothing was started
 ├── NodeFailed      a node was started and did not get ready, or does not stop
 ├── RestoreRefused  a backup must not take the place of what is there
@@ -12,6 +13,7 @@ ConsortiumError
 """
 
 from wattloom.errors import WattloomError
+from wattloom.messages import TranslatedError
 
 
 class ConsortiumError(WattloomError):
@@ -48,3 +50,7 @@ class SeatNotTaken(ConsortiumError):
 
 class ProposalMalformed(ConsortiumError):
     """A proposal is not in the format that the governance contract accepts."""
+
+
+class LeavingRefused(ConsortiumError, TranslatedError):
+    """A member cannot leave, or be removed, as things stand."""

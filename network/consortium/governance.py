@@ -1,7 +1,7 @@
 """Helpers for governance: clients that sign as an administrator, and parsing and display of proposals."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from hashlib import sha256
 from typing import Any, TypeVar
@@ -11,10 +11,12 @@ import msgspec
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.api.versions import PLUGIN_RIGHTS_DECLARED
-from chaincode.governance.errors import TooFewSigning
+from chaincode.governance.errors import AlreadyVoted, ProposalClosed, TooFewSigning
 from chaincode.governance.later_actions import PLACEHOLDER
 from chaincode.governance.messages import (
+    Action,
     AnyAction,
+    CastVote,
     PageRequest,
     Proposal,
     ProposalNumber,
@@ -39,6 +41,7 @@ TIMEOUT_S = 20.0
 """How long the gateways are retried, s. It covers a few consensus rounds with validators down."""
 AGAIN_AFTER_S = 0.2
 
+Progress = Callable[[str], None]
 R = TypeVar("R", bound=Record)
 
 
@@ -115,6 +118,17 @@ def any_administrator_client(
     return None
 
 
+def member_client(network: NetworkFolder) -> Client:
+    """Return a client for any member whose administrator is in the folder. May raise `FolderError`."""
+    client = any_administrator_client(network, network.nodes(), patience_s=TIMEOUT_S)
+    if client is None:
+        raise FolderError(
+            f"{network.organisations_path} holds no administrator's key of a member: "
+            "copy an organisation's `admin` folder there"
+        )
+    return client
+
+
 def gateway_client(
     network: NetworkFolder,
     nodes: Sequence[NodeFolder],
@@ -179,6 +193,32 @@ def unknown_rights(wish: Propose, ledger: Description) -> list[str]:
         return []
     plugins = wish.action.plugins.items()
     return [f"{name} {version}" for name, version in plugins if (name, version) not in ledger.plugins]
+
+
+def support(client: Client, action: Action, text: str, tell: Progress) -> bool:
+    """Vote for an action, proposing it if nobody has; return whether it has been carried out."""
+    if waiting := proposals_of(client, action, Status.OPEN):
+        number = waiting[0]
+    else:
+        wish = Propose(action=action, text=text)
+        own = client.submit("governance:propose", wish, Proposal).result.number
+        number = min([own, *proposals_of(client, action, Status.OPEN)])
+        if number != own:  # another member has proposed it at the same moment
+            client.submit("governance:withdraw", ProposalNumber(number=own), Proposal)
+    try:
+        submit_patiently(client, "governance:vote", CastVote(number=number, approve=True), Proposal)
+    except Refused as refused:
+        if refused.code not in (AlreadyVoted.code, ProposalClosed.code):
+            raise
+    view = view_proposal(client, number)
+    tell(f"{action.__struct_config__.tag}: {outcome(view)}")
+    return view.proposal.status is Status.EXECUTED
+
+
+def proposals_of(client: Client, action: Action, status: Status) -> list[int]:
+    """Return the numbers of the proposals of exactly this action that have a status."""
+    found = list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal)
+    return [each.number for each in found if (each.action, each.status) == (action, status)]
 
 
 def all_proposals(client: Client) -> list[ProposalView]:

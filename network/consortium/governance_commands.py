@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 import typer
 
-from network.consortium.errors import FolderError, ProposalMalformed
+from network.consortium.errors import ProposalMalformed
 from network.consortium.layout import NetworkFolder
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
@@ -105,18 +105,12 @@ def readiness_command(
 
 def proposals_command(network: Network, as_json: AsJson = False) -> None:
     """List the proposals, their votes and their outcomes."""
-    from network.consortium.governance import TIMEOUT_S, all_proposals, any_administrator_client, proposal_row
+    from network.consortium.governance import all_proposals, member_client, proposal_row
     from network.consortium.parameter_votes import explain
 
     with answered():
         folder = NetworkFolder.open(network)
-        client = any_administrator_client(folder, folder.nodes(), patience_s=TIMEOUT_S)
-        if client is None:
-            raise FolderError(
-                f"{folder.organisations_path} holds no administrator's key of a member: "
-                "copy an organisation's `admin` folder there"
-            )
-        with client:
+        with member_client(folder) as client:
             found = all_proposals(client)
             genesis = folder.genesis().params
             explanations = [explain(client, view.proposal, genesis) for view in found]
@@ -166,6 +160,7 @@ def propose_command(
         with_rights,
     )
     from network.consortium.parameter_votes import explain, prepare_proposal
+    from network.consortium.removing import name_observers
 
     with answered():
         folder = NetworkFolder.open(network)
@@ -175,6 +170,7 @@ def propose_command(
         wish = read_proposal(written, where=where, text=text or "", open_for_s=open_for_s)
         genesis = folder.genesis().params
         with administrator_client(folder, organisation) as client:
+            name_observers(client, folder)
             ledger = client.describe()
             argument = prepare_proposal(
                 client, with_rights(wish, ledger), msgspec.json.decode(written), genesis
@@ -213,9 +209,11 @@ def vote_command(
         view_proposal,
     )
     from network.consortium.parameter_votes import explain
+    from network.consortium.removing import name_observers
 
     folder = NetworkFolder.open(network)
     with answered(), administrator_client(folder, organisation) as client:
+        name_observers(client, folder)
         proposal = view_proposal(client, number).proposal
         if not proposal.closed_at_s:
             tell(f"proposal {number} of {proposal.organisation}: {describe(proposal)}")

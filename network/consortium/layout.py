@@ -221,6 +221,7 @@ class NetworkFolder:
         self.founding_path = self.path / "founding.json"
         self.invitation_path = self.path / "invitation.json"
         self.addresses_path = self.path / "addresses.json"
+        self.former_members_path = self.path / "former-members.txt"
         self.gateway_roots_path = self.tls_path / "gateways.pem"
 
     @classmethod

@@ -88,6 +88,14 @@ def admit_command(
         bool,
         typer.Option("--validator", help="Once the newcomer is a member, vote to make its node a validator."),
     ] = False,
+    instead_of: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NODE",
+            help="With --validator, the validator whose seat it takes, such as west-1. This works while that "
+            "node is down. Default: it gets a further seat.",
+        ),
+    ] = None,
 ) -> None:
     """Step 3, for each member: check an application, and vote for it.
 
@@ -95,6 +103,8 @@ def admit_command(
     """
     from network.consortium import admitting
 
+    if instead_of and not validator:
+        fail("--instead-of: add --validator")
     folder = NetworkFolder.open(network)
     found = admitting.read_application(folder, application, fingerprint=fingerprint)
     new = found.address
@@ -111,7 +121,7 @@ def admit_command(
             )
         elif not validator:
             typer.echo(f"{new.organisation} is a member, and can run: wattloom network join")
-        elif admitting.offer_seat(folder, found, organisation, tell=typer.echo):
+        elif admitting.offer_seat(folder, found, organisation, instead_of=instead_of, tell=typer.echo):
             typer.echo(f"the vote on {new.node} has passed, and it can run: wattloom network take-seat")
 
 

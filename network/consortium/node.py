@@ -149,6 +149,7 @@ def _run(
             folder.pid_path, ProcessIdentity.of(os.getpid())
         )  # also for `backup`, if a service manager started it
         application = Application(store, rules, keeps_dropped=settings.archive)
+        application.operator = settings.organisation
         record_installed(folder, application.rules)
         if application.rules.plugins:
             stack.enter_context(watching_calls(folder.calls_path))
@@ -191,7 +192,11 @@ def _run(
         )
         stack.enter_context(server)
         process = EngineSupervisor(
-            partial(_start_engine, program, folder, ending, store), folder, engine, store
+            partial(_start_engine, program, folder, ending, store),
+            folder,
+            engine,
+            store,
+            application.refused_peers,
         )
         stack.callback(process.stop)
         engine.collectors = [

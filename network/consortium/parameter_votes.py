@@ -20,6 +20,7 @@ from chaincode.governance.messages import (
     ProposalNumber,
     Propose,
     ProposedAction,
+    RemoveOrganisation,
     SetIssuingLimit,
     SetParameters,
     SetPluginBudget,
@@ -30,8 +31,10 @@ from chaincode.governance.records import ConsensusLimits
 from network.chain.encoding import NS_PER_S
 from network.chain.genesis import ConsensusParams
 from network.client import Client, Refused, list_all, whole
+from network.consortium.checklist import read_checklist
+from network.consortium.errors import LeavingRefused
 from network.consortium.parameter_risks import risk_warnings
-from wattloom.messages import Message
+from wattloom.messages import Message, message_of, prefixed
 from wattloom.terminal import tell, warn
 
 
@@ -168,10 +171,25 @@ def _groups_of(proposal: Proposal) -> set[str]:
 
 
 def risks_of(client: Client, proposal: Proposal) -> list[Message]:
-    """Return how an open proposal's values can stop a market, or a part of one."""
-    if proposal.status is not Status.OPEN or not isinstance(proposal.action, SetParameters):
+    """Return how an open proposal's values can stop a part of a market, or what a removal leaves open."""
+    if proposal.status is not Status.OPEN:
         return []
-    return risk_warnings(values_of(present_parameters(client)), values_of(proposal.action))
+    match proposal.action:
+        case SetParameters():
+            return risk_warnings(values_of(present_parameters(client)), values_of(proposal.action))
+        case RemoveOrganisation(organisation=name):
+            return _left_open_by(client, name)
+    return []
+
+
+def _left_open_by(client: Client, organisation: str) -> list[Message]:
+    try:
+        found = read_checklist(client, organisation)
+    except LeavingRefused as refusal:
+        return [message_of(refusal)]
+    ends_observers = bool(found.departure.observers)
+    shown = [item for item in found.items if item.is_open or (item.subject == "nodes" and ends_observers)]
+    return [prefixed(organisation, item.message) for item in shown]
 
 
 def _overlaps_of(client: Client, proposal: Proposal) -> list[str]:

@@ -10,6 +10,8 @@ from typing import Any
 
 import msgspec
 
+from chaincode.api.state import Overlay, State
+from chaincode.escrow.hold_nodes import newest_term
 from chaincode.governance.records import Seat
 from network.chain.encoding import Timestamp
 from network.cometbft.rpc import RpcClient, RpcError
@@ -18,7 +20,7 @@ from network.consortium.layout import NodeFolder, NodeSettings
 from network.consortium.plugin_alarms import disagreement_at
 from network.consortium.processes import Stopped, process_of, why_stopped
 from network.state.errors import StorageDamaged
-from network.state.history import StateVersion, read_version, steps_back
+from network.state.history import StateReader, StateVersion, read_version, steps_back
 from network.state.store import Store
 from wattloom.errors import MachineFault
 
@@ -66,6 +68,7 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     quiet_s : seconds since it wrote a block, or was started
     running_s : seconds since it was started
     seats, survey : the active validators, and its view of the others; only `survey_node` fills these in
+    hold_nodes : the organisations that have a hold node in the newest term, likewise
     is_disputed : whether a proposer has other results of this node's last block
     damage : what is wrong with its store's file, and the remedy; empty if nothing is
     """
@@ -80,6 +83,7 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     running_s: int = 0
     seats: Sequence[Seat] = ()
     survey: Survey | None = None
+    hold_nodes: Sequence[str] = ()
     is_disputed: bool = False
     damage: str = ""
 
@@ -139,11 +143,18 @@ def survey_node(node: NodeFolder, probe: Probe) -> Probe:
     try:
         with Store(node.state_path, read_only=True) as store:
             seats = read_seats(store)
+            hold_nodes = _read_hold_nodes(store)
         with RpcClient(probe.settings.rpc_url, timeout_s=TIMEOUT_S) as rpc:
             survey = Surveyor(rpc).survey(seats, peers=probe.settings.peers, overdue_s=probe.overdue_s)
     except (RpcError, MachineFault):
         return probe
-    return msgspec.structs.replace(probe, seats=seats, survey=survey)
+    return msgspec.structs.replace(probe, seats=seats, survey=survey, hold_nodes=hold_nodes)
+
+
+def _read_hold_nodes(store: Store) -> list[str]:
+    with store.snapshot() as view:
+        term = newest_term(State(Overlay(StateReader(view)), "escrow", read_only=True))
+    return [] if term is None else [node.organisation for node in term.nodes]
 
 
 def app_hash_of(settings: NodeSettings, height: int) -> str | None:

@@ -142,12 +142,6 @@ class NetworkSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
         """Return the nodes in the order of the file, validators of an organisation first."""
         return [self._planned(index, *one) for index, one in enumerate(self._named())]
 
-    def sole_stoppers(self) -> list[str]:
-        """Return the organisations without whose validators no block is made, if there are other ones."""
-        counts = {member.name: member.validators for member in self.members if member.validators}
-        total = sum(counts.values())
-        return [name for name, count in counts.items() if total <= 3 * count < 3 * total]
-
     def fewest_stoppers(self) -> int:
         """Return how many organisations together can stop the ledger, by having a third of the validators."""
         counts = sorted((member.validators for member in self.members), reverse=True)

@@ -1,6 +1,7 @@
 """The status of a network: each node's health, whether their states agree, and alarms for the operator."""
 
 import time
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -18,7 +19,7 @@ from network.consortium.private_data import private_data_alarms
 from network.consortium.probe import Probe, active_validators, app_hash_of, probe_node, survey_node
 from network.consortium.runtimes import describe_all, runtime_alarms, uses_plugins
 from network.consortium.upgrade_alarms import upgrade_alarms
-from network.signing import ValidatorHealth, describe_signing, spare_validators
+from network.signing import ValidatorHealth, describe_signing, single_points_of_failure, spare_validators
 
 LOOK_AGAIN_S = 1.0
 
@@ -66,7 +67,8 @@ class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
         empty if no node here is up to date
     unheard : the validators among the peers of `seen_by` that it does not hear from. One that has just
         stopped still counts as signing for some blocks.
-    warnings : about a backlog, and risky or edited plug-ins; unlike alarms, they do not change the exit code
+    warnings : about a backlog, members that can stop all others, and risky or edited plug-ins; unlike
+        alarms, they do not change the exit code
     """
 
     chain_id: str
@@ -133,7 +135,7 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
         seats=seats,
         signing=str(describe_signing(seats)) if seats else "",
         seen_by=witness.name if witness and seats else "",
-        warnings=[*_backlog_warnings(nodes), *sorted(risks)],
+        warnings=[*_backlog_warnings(nodes), *_weaknesses(witness), *sorted(risks)],
         unheard=_unheard(witness) if witness else (),
     )
 
@@ -265,6 +267,13 @@ def _backlog_warnings(nodes: Sequence[NodeStatus]) -> list[str]:
     return [
         f"{fullest.waiting} transactions wait at {fullest.node}; if that grows, the network is overloaded"
     ]
+
+
+def _weaknesses(witness: Probe | None) -> list[str]:
+    if witness is None:
+        return []
+    validators = Counter(seat.organisation for seat in witness.seats)
+    return list(map(str, single_points_of_failure(validators, hold_nodes=witness.hold_nodes)))
 
 
 def _runtime_alarms(network: NetworkFolder, answering: Sequence[NodeFolder]) -> list[str]:

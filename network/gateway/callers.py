@@ -15,7 +15,7 @@ from network.transactions import SignedTransaction
 from wattloom.rpc.calls import CALL, Turns
 
 CHECK_AGAIN_S: Final = 60.0
-"""The interval at which a stream's reader is checked again, s; a removed member can read until then."""
+"""The interval at which a stream's reader is checked again, s, unless the members change before."""
 
 REMEMBERED_KEYS: Final = 50_000
 
@@ -56,7 +56,12 @@ class Caller:
 
 
 class Callers:
-    """Tracks the callers that have calls in progress, and enforces their limits."""
+    """Tracks the callers that have calls in progress, and enforces their limits.
+
+    Attributes
+    ----------
+    members : the organisations on the ledger, as of the newest block
+    """
 
     def __init__(self, limits: Limits, names: MemberNames) -> None:
         self._limits = limits
@@ -64,6 +69,7 @@ class Callers:
         self._callers = WeakValueDictionary[str, Caller]()
         self._strangers_turns = Turns()
         self._streams = {True: 0, False: 0}
+        self.members: list[str] = []
 
     def member(self, creator: bytes) -> Caller:
         """Return the member with this certificate or key."""
@@ -133,6 +139,8 @@ class Reader:
         else:
             self.caller = callers.member(self._request.creator)
         self._check_at_s = monotonic() + CHECK_AGAIN_S
+        self._callers = callers
+        self._members = callers.members
 
     def member(self) -> Client:
         """Return the member who has signed; raise `ReaderUnknown` if nobody has."""
@@ -141,9 +149,10 @@ class Reader:
         return self._engine.require_member(self._request)
 
     def check(self) -> None:
-        """Check at most once a minute that a stream's reader is still allowed; raise if not."""
-        if monotonic() < self._check_at_s:
+        """Check once a minute, and when the members change, that a stream's reader is still allowed."""
+        if monotonic() < self._check_at_s and self._members == self._callers.members:
             return
+        self._members = self._callers.members
         self._check_at_s = monotonic() + CHECK_AGAIN_S
         if self._request is not None:
             self._engine.require_member(self._request)

@@ -13,6 +13,7 @@ import msgspec
 
 from chaincode.api.errors import ChaincodeError
 from chaincode.governance.records import Rules
+from chaincode.governance.seats import member_organisations
 from chaincode.registry.records import Client
 from network.application.queries import Question
 from network.application.rules import RuleBook, WrongRules
@@ -459,6 +460,8 @@ class GatewayService:
         return wire.FetchPayloadsResponse(payloads=payloads)
 
     def _new_block(self, block: NewBlock) -> None:
+        with self._engine.committed_state() as state:  # before any stream can send this block
+            self._callers.members = member_organisations(state)
         self.metrics.recent.count_block(len(block.record.results))
         self._submissions.settle(block)
 

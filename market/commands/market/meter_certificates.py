@@ -61,29 +61,33 @@ def trust_manufacturer(
     root = load_pem(certificate)[0]
     with town.records() as records, changing_manufacturers(town, records, command_user()):
         name = enrolment.trust_manufacturer(town, root)
-    typer.echo(f"meters of {name} can be enrolled")
-    if town.settings.ledger.gateways:
+    is_agreed = not town.settings.ledger.gateways
+    if not is_agreed:
         try:
-            _vote(town, AddManufacturer(manufacturer=name, root_certificate=root), voter)
+            is_agreed = _vote(town, AddManufacturer(manufacturer=name, root_certificate=root), voter)
         except NotAnswered as error:
             warn(f"the members must still vote for {name}; run this again once the ledger answers: {error}")
+    condition = "" if is_agreed else " once the members have voted for it"
+    typer.echo(f"meters of {name} can be enrolled{condition}")
 
 
-def _vote(town: Town, action: AddManufacturer, voter: ClientIdentity | None) -> None:
+def _vote(town: Town, action: AddManufacturer, voter: ClientIdentity | None) -> bool:
+    """Vote for a manufacturer unless the ledger trusts it; return whether the ledger trusts it now."""
     ledger = endpoint_of(town)
     name = action.manufacturer
     with ledger.blocking_client(town.member("utility"), patience_s=VOTE_PATIENCE_S) as client:
         if is_trusted(client, name):
-            return
+            return True
     if voter is None and town.has_issuing_authority():
         warn(f"the members must still vote for {name}; run this again with --as and your administrator's key")
-        return
+        return False
     voter = voter or enrolment.late_officer(town, METER_ADMIN, "consortium-admin")
     with ledger.blocking_client(voter, patience_s=VOTE_PATIENCE_S) as client:
         view = vote_for_manufacturer(client, town.settings.organisation, action)
     typer.echo(governance.outcome(view))
     if view.proposal.status is Status.OPEN:
         tell("the other members vote with this command, or: wattloom network vote")
+    return view.proposal.status is Status.EXECUTED
 
 
 def enrol_meter(

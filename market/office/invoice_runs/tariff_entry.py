@@ -4,7 +4,7 @@ The service gives a day its tariff when it opens that day. If it is away, the ch
 `tariffs/next.json`, and whoever looks first after its first day has begun adds it to the history.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import date
 from typing import Final
@@ -42,12 +42,14 @@ class NextDays(msgspec.Struct, frozen=True, kw_only=True):
     ------
     last_opened : no later day is open on the ledger
     unpriced_since : the first day that a new market has run for, but could not open without its own prices
+    last_day : the last day that the utility has named, if it leaves the consortium
     """
 
     last_opened: date
     rules_version: int
     waiting: WaitingChange | None = None
     unpriced_since: date | msgspec.UnsetType = msgspec.UNSET
+    last_day: date | None = None
 
 
 def read_next(town: Town) -> NextDays | None:
@@ -69,9 +71,24 @@ def note_opened(town: Town, last_opened: date, rules_version: int) -> None:
         noted = NextDays(last_opened=last_opened, rules_version=rules_version)
         if known is not None:
             since = _unpriced_since(known, last_opened)
-            noted = replace(noted, waiting=known.waiting, unpriced_since=since)
+            noted = replace(noted, waiting=known.waiting, unpriced_since=since, last_day=known.last_day)
         if known != noted:
             _write(town, noted)
+
+
+def note_last_day(town: Town, last_day: date | None) -> None:
+    """Note after which day the market opens no more days, or None if the utility stays a member."""
+    with _locked(town):
+        known = read_next(town)
+        if known is not None and known.last_day != last_day:
+            _write(town, replace(known, last_day=last_day))
+
+
+def until_last_day(town: Town, days: Iterable[date]) -> list[date]:
+    """Leave out the days after the last one of a utility that leaves the consortium."""
+    noted = read_next(town)
+    last_day = (noted and noted.last_day) or date.max
+    return [day for day in days if day <= last_day]
 
 
 def note_unpriced(town: Town, day: date) -> None:

@@ -7,7 +7,13 @@ from flask import Blueprint, Response
 
 from chaincode.accounts.records import Debt, Issuer, PageOfOrganisations
 from chaincode.api.records import decode
-from chaincode.governance.messages import AddOrganisation, PageRequest, Proposal, Validators
+from chaincode.governance.messages import (
+    AddOrganisation,
+    PageRequest,
+    Proposal,
+    RemoveOrganisation,
+    Validators,
+)
 from chaincode.registry import keys
 from chaincode.registry.records import Organisation
 from identity.parsing import parse
@@ -15,8 +21,12 @@ from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.context import the_portal
+from market.portal.language import translated
 from market.storage.proofs import read_lineage
 from network.client import Client, ClientError, list_all
+from network.consortium.checklist import Checklist, read_checklist
+from network.consortium.errors import LeavingRefused
+from wattloom.messages import message_of
 
 bp = Blueprint("members", __name__)
 
@@ -39,11 +49,23 @@ class MemberRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MembersPage(msgspec.Struct, frozen=True, kw_only=True):
-    """The members, and their debts with positive amounts; without the ledger, `problem` says why."""
+    """The members, their debts with positive amounts, and the `former` members.
+
+    Without the ledger, `problem` says why.
+    """
 
     own: str
     members: list[MemberRow] = []
     debts: list[Debt] = []
+    former: list[str] = []
+    problem: str = ""
+
+
+class ChecklistPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The checklist of a member or a former member; without one, `problem` says why."""
+
+    organisation: str
+    checklist: Checklist | None = None
     problem: str = ""
 
 
@@ -54,10 +76,29 @@ def members() -> PageResponse[MembersPage]:
     own = the_portal().town.settings.organisation
     try:
         with read_ledger() as reader:
-            figures = MembersPage(own=own, members=read_members(reader.client), debts=_debts(reader.client))
+            present = read_members(reader.client)
+            removed = set(_named_in(reader.client, RemoveOrganisation))
+            former = sorted(removed - {each.organisation for each in present})
+            figures = MembersPage(own=own, members=present, debts=_debts(reader.client), former=former)
     except ClientError as error:
         figures = MembersPage(own=own, problem=unanswered(error))
     return show("members.html", figures)
+
+
+@bp.get("/console/members/<organisation>", endpoint="checklist")
+@bp.get("/console/members/<organisation>.json", endpoint="checklist_as_json")
+def checklist(organisation: str) -> PageResponse[ChecklistPage]:
+    """Show what a member's leaving would leave open, or a former member's final statement."""
+    try:
+        with read_ledger() as reader:
+            figures = ChecklistPage(
+                organisation=organisation, checklist=read_checklist(reader.client, organisation)
+            )
+    except LeavingRefused as refusal:
+        figures = ChecklistPage(organisation=organisation, problem=translated(message_of(refusal)))
+    except ClientError as error:
+        figures = ChecklistPage(organisation=organisation, problem=unanswered(error))
+    return show("member.html", figures)
 
 
 @bp.get("/console/debts.csv")
@@ -75,7 +116,7 @@ def read_members(client: Client) -> list[MemberRow]:
     listed = list_all(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
     issuers = {each.organisation: each for each in listed}
     # No query lists members, so each name that the ledger mentions is looked up in the registry.
-    names = {town.settings.organisation, *validators.electors, *issuers, *_proposed(client)}
+    names = {town.settings.organisation, *validators.electors, *issuers, *_named_in(client, AddOrganisation)}
     names |= {each.organisation for each in validators.seats}
     proof = client.prove_state(
         [("registry", keys.organisation(each)) for each in sorted(names)], read_lineage(town)
@@ -98,9 +139,9 @@ def read_members(client: Client) -> list[MemberRow]:
     return found
 
 
-def _proposed(client: Client) -> Iterable[str]:
+def _named_in(client: Client, kind: type[AddOrganisation | RemoveOrganisation]) -> Iterable[str]:
     proposals = list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal)
-    return (each.action.organisation for each in proposals if isinstance(each.action, AddOrganisation))
+    return (each.action.organisation for each in proposals if isinstance(each.action, kind))
 
 
 def _debts(client: Client) -> list[Debt]:

@@ -14,8 +14,9 @@ import msgspec
 from flask import Blueprint
 from msgspec.structs import replace
 
+from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER
 from chaincode.governance.messages import PageRequest, UpgradeView, Validators
-from chaincode.governance.records import Incident, Seat, SeatStatus, address_of
+from chaincode.governance.records import Incident, Observer, ObserverOwners, Seat, SeatStatus, address_of
 from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, remember_nodes, unanswered
 from market.portal.console.members import read_members
@@ -96,7 +97,12 @@ class Certificate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Chain(msgspec.Struct, frozen=True, kw_only=True):
-    """The ledger as its gateways describe it; a solo ledger has no validators."""
+    """The ledger as its gateways describe it; a solo ledger has no validators.
+
+    Fields
+    ------
+    observers : the organisation of each listed node, by its ID; empty if no member has named one
+    """
 
     chain_id: str
     engine: str
@@ -106,6 +112,7 @@ class Chain(msgspec.Struct, frozen=True, kw_only=True):
     rules: UpgradeView
     validators: list[ValidatorRow]
     misbehaviour: list[Incident]
+    observers: dict[str, str]
 
 
 class NetworkPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -199,7 +206,16 @@ def _chain(client: Client) -> Chain:
         rules=client.evaluate("governance:read_upgrade", None, UpgradeView),
         validators=validator_rows(client, seats, ledger.height) if seats and ledger.height else [],
         misbehaviour=list(list_all(client, "governance:list_misbehaviour", PageRequest(limit=50), Incident)),
+        observers=_observers(client, ledger.rules_version),
     )
+
+
+def _observers(client: Client, rules_version: int) -> dict[str, str]:
+    owners = {}
+    if rules_version >= MEMBERS_LEAVE_IN_ORDER:
+        owners = client.evaluate("governance:read_observer_owners", None, ObserverOwners).owners
+    listed = list_all(client, "governance:list_observers", PageRequest(limit=50), Observer)
+    return {each.node_id: owners.get(each.node_id, "") for each in listed}
 
 
 def validator_rows(client: Client, seats: list[Seat], height: int) -> list[ValidatorRow]:

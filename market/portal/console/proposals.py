@@ -210,11 +210,18 @@ def effect_of(action: actions.AnyAction, *, meters: int = 0) -> str:
                 if is_open
                 else gettext("Only listed nodes may follow the ledger.")
             )
+            if action.add:
+                said.append(gettext("These nodes are added: %(nodes)s.", nodes=", ".join(action.add)))
+            if action.remove:
+                said.append(gettext("These nodes are removed: %(nodes)s.", nodes=", ".join(action.remove)))
+        case actions.BookPayment():
             said.append(
                 gettext(
-                    "The list gains %(added)s and loses %(removed)s.",
-                    added=len(action.add),
-                    removed=len(action.remove),
+                    "A payment of %(amount)s by %(debtor)s to the former member %(creditor)s is booked. Vote "
+                    "for it only if you have seen the bank's confirmation.",
+                    amount=cents(action.amount_nano),
+                    debtor=action.debtor,
+                    creditor=action.creditor,
                 )
             )
         case actions.SetIssuingLimit():

@@ -15,6 +15,7 @@ from market.billing.bills.key import BillingError, make_period
 from market.billing.invoicing.numbering import read_gap
 from market.office.customers.lookup import admission_of
 from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
+from market.office.invoice_runs.tariff_entry import until_last_day
 from market.service.duties.members_rules import with_allowed_wait
 from market.service.duties.settlement_mode import key_to_open, with_community_price, with_gain_cap
 from market.service.duties.spot_prices import PricesAwaited
@@ -135,7 +136,7 @@ async def mark_missed_days_due(market: Market) -> None:
 
 async def _to_open(market: Market, missed: list[date]) -> list[date]:
     today = market.day(int(market.clock.seconds()))
-    return await asyncio.to_thread(days_to_open_late, market.town, missed, today)
+    return await asyncio.to_thread(days_to_open_late, market.town, until_last_day(market.town, missed), today)
 
 
 async def closes_s(market: Market, period: Period) -> int:

@@ -10,19 +10,24 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Forbidden, Int64Array
+from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER
 from chaincode.auction.messages import SetTariff
+from chaincode.governance.leaving import Departure
 from chaincode.governance.records import MarketRules
 from chaincode.metering.errors import Archived
+from chaincode.registry.records import OrganisationId
 from market import inventory
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import BillingError, make_period
 from market.office.customers.lookup import admission_of, own_feed_in
 from market.office.invoice_runs.tariff_entry import (
     follow_tariff_file,
+    note_last_day,
     note_opened,
     note_unpriced,
     read_next,
     start_of_first_tariff,
+    until_last_day,
 )
 from market.service.duties.grid_services import skip_for_absent
 from market.service.duties.members_rules import (
@@ -53,6 +58,7 @@ from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from network.client import Refused
+from network.consortium.checklist import last_day_of
 from network.consortium.parameter_risks import LONGEST_GATE_S
 from wattloom.logs import log
 from wattloom.messages import Message
@@ -109,7 +115,8 @@ async def open_days(market: Market) -> list[Message]:
         log.warning("the market is closed", reason=str(vote))
         return [*notes, vote]
     days = _days_to_open(market, rules)
-    for day in days:
+    await _follow_last_day(market, rules_version)
+    for day in until_last_day(market.town, days):
         try:
             if await market.period(day) is None:
                 note_opened(market.town, day, rules_version)  # first, so that it is true after a crash
@@ -128,6 +135,14 @@ async def open_days(market: Market) -> list[Message]:
     for note in notes:
         log.warning(note)
     return notes
+
+
+async def _follow_last_day(market: Market, rules_version: int) -> None:
+    """Note the last day that the utility's administrator may have named. Only a network can be left."""
+    if market.settings.ledger.gateways and rules_version >= MEMBERS_LEAVE_IN_ORDER:
+        own = OrganisationId(organisation=market.settings.organisation)
+        departure = await market.utility.evaluate("governance:read_departure", own, Departure)
+        note_last_day(market.town, last_day_of(departure))
 
 
 def _days_to_open(market: Market, rules: MarketRules) -> list[date]:

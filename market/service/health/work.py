@@ -12,7 +12,7 @@ from market.households.readings import Source
 from market.office.customers.lookup import CUSTOMERS
 from market.office.invoice_runs.late_invoicing import waiting_warnings
 from market.office.invoice_runs.report import LAST_RUN, unfinished_run
-from market.office.invoice_runs.tariff_entry import read_next
+from market.office.invoice_runs.tariff_entry import read_next, until_last_day
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
 from market.storage.agenda import (
@@ -263,10 +263,10 @@ def check_days(
     if not billed:  # the market has never opened a day, or not for a long time
         noted = read_next(moment.town) if moment.town.mode.opens_days_ahead else None
         if noted is not None and noted.last_opened <= today:
-            yield _opened([today + timedelta(days=1)], today, vote)
+            yield _opened(moment.town, [today + timedelta(days=1)], today, vote)
         return
     days = [min(billed) + timedelta(days=more) for more in range((end - min(billed)).days)]
-    yield _opened([day for day in days if day not in billed], today, vote)
+    yield _opened(moment.town, [day for day in days if day not in billed], today, vote)
     last_bills = records.last_of(Duty.BILL)
     until_s = max(moment.market_s - BILLING_S, 0 if last_bills is None else last_bills.at_s)
     due = {day: count for day, count in billed.items() if _due_s(moment, day) <= until_s}
@@ -315,9 +315,14 @@ def _missing_vote(town: Town) -> Message | None:
     return None if noted is None else missing_vote(noted.rules_version)
 
 
-def _opened(closed: Sequence[date], today: date, vote: Message | None) -> Check:
+def _opened(town: Town, not_open: Sequence[date], today: date, vote: Message | None) -> Check:
     if vote:
         return DAYS.failing(vote, remedy=VOTE_FOR_RULES)
+    closed = until_last_day(town, not_open)
+    if not_open and not closed:
+        return DAYS.ok(
+            Message("the market opens no more days, because your organisation leaves the consortium")
+        )
     if not closed:
         return DAYS.ok(Message("the market is open tomorrow, and has missed no day"))
     if closed[-1] > today:

@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from typing import Final
 
-from chaincode.existence.records import Epoch, Spend
+from chaincode.existence.records import EarlyStart, Epoch, Spend
 from identity.client import IdentityClient
 from identity.credentials import load_roots
 from identity.service import lookups
@@ -243,7 +243,11 @@ class MeterService:
     async def _note_readiness(self, own: _Started, meters: list[CertifiedMeter], epochs: list[Epoch]) -> None:
         """Store each change in whether a meter can sign receipts, for the portal and the health checks."""
         market = self._market
-        fruitful = _with_witnesses(epochs, own_meters=len(meters))
+        enlisted = len(meters)
+        if epochs and not any(each.drawn for each in epochs):  # other members' meters are drawn too
+            start = await market.utility.evaluate("existence:read_early_start", None, EarlyStart)
+            enlisted = max(enlisted, start.witnesses)
+        fruitful = _with_witnesses(epochs, enlisted=enlisted)
         for meter in meters:
             found = own.deliveries.receipts.readiness(meter, fruitful, now_s=market.clock.seconds())
             if found != meter.readiness:
@@ -281,8 +285,8 @@ def _relays_every_s(epochs: list[Epoch]) -> int:
     return min([RELAYS_EVERY_S, *((each.starts_at_s - each.answers_until_s) // 3 for each in epochs)])
 
 
-def _with_witnesses(epochs: list[Epoch], *, own_meters: int) -> list[Epoch]:
+def _with_witnesses(epochs: list[Epoch], *, enlisted: int) -> list[Epoch]:
     """Return the epochs that have enough witnesses, or will probably have them at their draw."""
     last_drawn = [each for each in epochs if each.drawn][-1:]
-    expected = max([own_meters, *(len(each.witnesses) for each in last_drawn)])
+    expected = max([enlisted, *(len(each.witnesses) for each in last_drawn)])
     return [each for each in epochs if each.needed <= (len(each.witnesses) if each.drawn else expected)]

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from chaincode.governance.records import Admission
 from network.consortium.layout import NodeKind, Ports
 from network.consortium.spec import load_spec, parse_spec, spec_for
+from network.signing import sole_stoppers
 from wattloom.yaml_form import FieldError
 
 
@@ -151,5 +152,5 @@ def test_named_members_get_four_validators_and_a_third_of_them_can_stop_the_ledg
 ):
     spec = spec_for(list(names))
     assert len(spec.nodes()) == validators
-    assert spec.sole_stoppers() == alone
+    assert sole_stoppers({member.name: member.validators for member in spec.members}) == alone
     assert spec.fewest_stoppers() == fewest
