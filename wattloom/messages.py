@@ -121,15 +121,15 @@ class TranslatedError(WattloomError):
     """An error that a page can show in its language.
 
     Raise it with the arguments of a `Message`: a literal sentence, its values and an optional remedy.
-    It also takes a message that has been built elsewhere.
+    Like any exception, it also takes other arguments or none, such as a message that was built elsewhere.
     """
 
-    def __init__(self, sentence: Text, /, *, remedy: Remedy | None = None, **values: object) -> None:
-        if isinstance(sentence, str):
-            sentence = Message(sentence, remedy=remedy, **values)
+    def __init__(self, *arguments: object, remedy: Remedy | None = None, **values: object) -> None:
+        if len(arguments) == 1 and isinstance(arguments[0], str):
+            arguments = (Message(arguments[0], remedy=remedy, **values),)
         elif remedy or values:
-            raise TypeError("a finished message takes no further values and no remedy")
-        super().__init__(sentence)
+            raise TypeError("only a sentence takes values and a remedy")
+        super().__init__(*arguments)
 
 
 SYSTEM_ERRORS: Final = {

@@ -108,7 +108,7 @@ def _remove(town: Town, accounts: Accounts, account: Account) -> bool:
         removal = accounts.remove(account.name, now_s=int(time.time()))
     except AccountError:  # a guest has gone with its resident, or this is the last administrator
         return False
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_removal(records, command_user(), removal)
     return True
 

@@ -6,7 +6,7 @@ keys, homes, prices and bills that are newer on the ledger than in the backup.
 
 import re
 from collections.abc import Mapping
-from contextlib import aclosing, closing, suppress
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from itertools import count
@@ -150,7 +150,7 @@ async def catch_up(
         missed.no_mandate = [name for name, each in new_keys.items() if each is NewKeys.NO_MANDATE]
         missed.has_new_keys = root is not None
         await renewal.follow_authority()
-        with closing(town.records()) as records:
+        with town.records() as records:
             officers = officers_of(town, records.households())
             for name in officers:
                 if await _has_new_key(town, renewal, name):

@@ -163,7 +163,7 @@ def restore(
 
 def _resume_records(town: Town, facts: MarketDescription) -> None:
     """Log the restore before any other entry, because that tells where the log resumes."""
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_restore(town, records, facts.made_at_s)
         for home, runs in records.appliance_runs([each.home for each in records.households()]).items():
             for run in runs:
@@ -252,7 +252,7 @@ def _urls(town: Town, wishes: RestoreOptions) -> dict[str, str]:
 def _require_possible(town: Town, facts: MarketDescription, wishes: RestoreOptions) -> None:
     if wishes.last_invoice is not None:
         lost_invoices.require_at_least(wishes.last_invoice, facts.last_invoice, "the backup has")
-    with closing(town.records()) as records:
+    with town.records() as records:
         for home in wishes.erased:
             if records.household(home) is None:
                 raise BackupError(f"--erased {home}: the backup has no such home; leave it out")
@@ -281,7 +281,7 @@ def _require_gone(town: Town, facts: MarketDescription, old: Town | None) -> Non
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:
     """Repeat the erasures that are known to have been made since the backup; return their messages."""
-    with closing(town.records()) as records:
+    with town.records() as records:
         for home in filter(None, map(records.household, asked)):
             ask_for_erasure(records, home, today)
         if (town.path / "accounts.db").exists():

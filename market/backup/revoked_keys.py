@@ -1,7 +1,7 @@
 """Revoke on a restored solo ledger the keys that the old ledger has revoked since the backup."""
 
 import asyncio
-from contextlib import aclosing, closing, suppress
+from contextlib import aclosing, suppress
 from typing import NamedTuple
 
 from chaincode.api.records import decode
@@ -52,7 +52,7 @@ def revoke_again(town: Town, old: Town | None) -> list[str]:
 
 
 async def _revoke(town: Town, revoked: set[str], owners: set[str], later: _Registry) -> None:
-    with closing(town.records()) as records:
+    with town.records() as records:
         homes = homes_with_keys(town, records)
     async with running_ledger(town, ReplayClock(0)) as endpoint:  # it stays at its last block's time
         for name in officers_of(town, homes):
@@ -82,7 +82,7 @@ async def _follow_home(
             await end_browser_key(town, renewal, name)
             await bring_agents(client, str(browser_id))
         if home.own_agent and agent_id(party_id, bytes.fromhex(home.own_agent)) in ended:
-            with closing(town.records()) as records:  # or the portal could authorise that key again
+            with town.records() as records:  # or the portal could authorise that key again
                 records.change_household(name, own_agent="")
         if not await renewal.is_accepted(name):  # a browser keeps the home's key, so the registrar revokes
             return {member.client_id}

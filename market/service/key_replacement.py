@@ -5,7 +5,7 @@ old key's place. Every step can therefore be repeated if the process is killed.
 """
 
 import shutil
-from contextlib import aclosing, closing, suppress
+from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -61,7 +61,7 @@ async def replace_key(town: Town, endpoint: Endpoint, name: str, *, take_back: b
     """
     known = (*OFFICERS, GRID_OPERATOR, *map(town.late_officer_name, (METER_ADMIN, METER_RELAY)))
     officers = [each for each in known if (town.keys / each).is_dir()]
-    with closing(town.records()) as records:
+    with town.records() as records:
         records.require_writable()  # the replacement must be recorded in the change log
         home = next((each for each in homes_with_keys(town, records) if each.home == name), None)
         if home is None and name not in officers:
@@ -115,7 +115,7 @@ async def _of_officer(town: Town, renewal: KeyRenewal, name: str) -> ReplacedKey
 
 async def replace_grid_operator(town: Town, endpoint: Endpoint, name: str, new: ClientIdentity) -> None:
     """Revoke the keys handed to a grid operator, and activate `new`. Raises as `replace_key` does."""
-    with closing(town.records()) as records, records.change_log() as log:
+    with town.records() as records, records.change_log() as log:
         logged = [each.fields for each in log.entries(home="") if each.subject is ChangeSubject.GRID_OPERATOR]
     old_ids = {key.after for named, key in logged if named.after == name and len(key.after) == 64}
     async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
@@ -131,7 +131,7 @@ async def replace_grid_operator(town: Town, endpoint: Endpoint, name: str, new: 
         # The first transaction binds a party to its key. Send one now, because an old key that is missing
         # from the log could otherwise claim a party that has never acted.
         await submit_once(client, "accounts:open", party)
-    with closing(town.records()) as records:
+    with town.records() as records:
         log_new_key(records, name, bound or "", new.client_id)
 
 

@@ -5,7 +5,7 @@ import hmac
 import secrets
 import shutil
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from datetime import date, timedelta
 from functools import cached_property
 from pathlib import Path
@@ -251,7 +251,7 @@ class Town:
 
     def require_log(self) -> None:
         """Raise an error if the change log is not writable. Call it before work that is logged afterwards."""
-        with closing(self.records()) as records:
+        with self.records() as records:
             records.require_writable()
 
     def has_served_homes(self) -> bool:
@@ -427,7 +427,7 @@ class Town:
                 taken.add(household.home)
             return homes
 
-        with closing(self.records()) as records:
+        with self.records() as records:
             today = self.settings.calendar.day(now_s)
             self.change_periods(records, plan, today=today, now_s=now_s, customers=customers)
 

@@ -71,5 +71,10 @@ def test_an_error_takes_a_sentence_with_its_values_and_keeps_them_in_another_pro
 
 
 def test_an_error_refuses_values_that_a_finished_message_would_lose():
-    with pytest.raises(TypeError, match="no further values"):
+    with pytest.raises(TypeError, match="only a sentence takes values"):
         TranslatedError(TOO_HIGH, home="bob")
+
+
+@pytest.mark.parametrize("arguments", [(), ("100% wrong",), (OSError("no answer"),), ("inverter", 7)])
+def test_an_error_takes_the_arguments_of_any_exception_as_device_adapters_give_them(arguments):
+    assert str(TranslatedError(*arguments)) == str(Exception(*arguments))

@@ -4,7 +4,6 @@ import os
 import re
 import shlex
 from collections.abc import Iterator, Sequence
-from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -22,6 +21,7 @@ from identity.backups.terminal import (
     warn_of_unconfirmed_code,
 )
 from identity.certificates import Authority
+from market.commands.options import Folder
 from market.storage.folder import Town
 from market.units import money
 from wattloom.terminal import AsJson, fail, is_address, show_facts, show_progress, tell, warn
@@ -32,7 +32,7 @@ if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands s
     from market.backup.lost_invoices import Resumed
     from market.backup.restoring import Restored
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
 File = Annotated[
     Path,
     typer.Argument(help="Backup of a market, such as town-20261224T030000Z-1f0c9a2e.tar.gz.age."),
@@ -330,7 +330,7 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
         yield f"put later meter files into {folder / 'readings'} again, and enter later homes and payments"
         yield "repeat each `deposit --pay-back` since the backup, without sending the money again"
         if hold_node_path(town := Town(folder)) is not None:
-            with closing(town.records()) as records:
+            with town.records() as records:
                 later = read_copied_homes(town, {each.home for each in records.households()})
             if homes := ", ".join(f"{name} (meter {meter})" for name, meter in later.items()):
                 yield f"add these homes again, each under its name, to which its purses are charged: {homes}"
