@@ -14,7 +14,7 @@ from network.consortium.layout import NetworkFolder
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell
 
 if TYPE_CHECKING:
-    from network.consortium.checklist import Checklist
+    from network.consortium.checklist import Checklist, Item
 
 Member = Annotated[str, typer.Argument(help="Organisation that leaves or has left, such as hill.")]
 
@@ -97,7 +97,8 @@ def remove_member_command(network: Network, member: Member, organisation: As) ->
         removing.name_observers(client, folder)
         before = read_checklist(client, member)
         if before.departure.is_member:
-            _show(before)
+            for item in before.items:
+                tell(_line(item))
         if member == organisation:
             removing.vote_for_own_removal(client, folder, member, typer.echo)
             return
@@ -127,4 +128,9 @@ def _show(found: "Checklist") -> None:
     elif not departure.is_member:
         typer.echo(f"{departure.organisation} is no member any more")
     for item in found.items:
-        typer.echo(f"{'open' if item.is_open else 'ok':4}  {item.subject}: {item.message}")
+        typer.echo(_line(item))
+
+
+def _line(item: "Item") -> str:
+    state = "open" if item.is_open else "ok"
+    return f"{state:4}  {item.subject}: {item.message}"

@@ -17,7 +17,7 @@ from identity.credentials import SigningKey, load_pem
 from network.client import Client, Refused
 from network.consortium import processes
 from network.consortium.gateways import gateway_addresses, gateway_roots
-from network.consortium.governance import administrator, administrator_client
+from network.consortium.governance import administrator, administrator_client, gateway_client
 from network.consortium.layout import NetworkFolder
 from network.consortium.probe import probe_node
 from tests.network.consortium.shell import assert_mistake, run
@@ -90,8 +90,8 @@ class Valley:
                 client_name, role=role, not_before_s=int(time.time()) - BACKDATE_S
             )
             self.identities[party_id] = identity
-        with administrator_client(folder, name) as admin:
-            admin.acting_as(identity).submit(function, argument)
+        with gateway_client(folder, folder.nodes(), identity=identity, patience_s=TIMEOUT_S) as client:
+            client.submit(function, argument)
 
     def term(self):
         with administrator_client(self.folder("north"), "north") as client:
