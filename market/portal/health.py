@@ -2,10 +2,10 @@
 
 import time
 from http import HTTPStatus
-from typing import Final
+from typing import Final, cast
 
 import msgspec
-from flask import Blueprint, abort, current_app, g, jsonify, render_template, request, url_for
+from flask import Blueprint, Flask, abort, current_app, g, jsonify, render_template, request, url_for
 from flask.blueprints import BlueprintSetupState
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
@@ -87,7 +87,8 @@ def healthz() -> ResponseReturnValue:
 @bp.record_once
 def _limit_waits(state: BlueprintSetupState) -> None:
     """Give each request one limit for all its waits for the locks of databases."""
-    state.app.wsgi_app = waiting_at_most(REQUEST_S)(state.app.wsgi_app)  # type: ignore[method-assign]
+    app = cast("Flask", state.app)
+    app.wsgi_app = waiting_at_most(REQUEST_S)(app.wsgi_app)  # type: ignore[method-assign]
 
 
 @bp.before_app_request
