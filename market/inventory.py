@@ -26,6 +26,7 @@ LISTED: Final = (
     "tariffs/????-??-??.yaml",
     "tariffs/admissions.json",
     "tariffs/corrections.json",
+    "tariffs/example.json",
     "tariffs/rounds.json",
     "tariffs/spot/????-??-??.*",
     "invoices/accounts.json",

@@ -2,7 +2,7 @@
 
 from msgspec import UNSET
 
-from chaincode.accounts import debts, deposits, former_members, issuing, keys, transfers
+from chaincode.accounts import currencies, debts, deposits, former_members, issuing, keys, transfers
 from chaincode.accounts.records import (
     Account,
     AccountOwners,
@@ -22,7 +22,7 @@ from chaincode.accounts.records import (
 )
 from chaincode.api import AlreadyExists, Context, Contract, Forbidden, InvalidArgument, Page
 from chaincode.api.records import organisation_of
-from chaincode.api.versions import ACCOUNTS_READ_TOGETHER, DUES_RESERVED, PLUGINS_GUARDED
+from chaincode.api.versions import ACCOUNTS_READ_TOGETHER, CURRENCIES_STATED, DUES_RESERVED, PLUGINS_GUARDED
 
 accounts = Contract("accounts", summary="Balances of the members in whole nano-units of the currency.")
 
@@ -179,7 +179,7 @@ def transfer(ctx: Context, request: Transfer) -> None:
     Raises
     ------
     InvalidArgument : the payee is the caller
-    Forbidden : the payee's organisation has left the consortium
+    Forbidden : the payee's organisation has left the consortium, or has another currency
     NotFound : one of them has no account
     InsufficientFunds : the caller does not have enough free money of its own
     """
@@ -193,6 +193,7 @@ def transfer(ctx: Context, request: Transfer) -> None:
     if request.payee == caller:
         raise InvalidArgument(reason="payee is the caller, name another party")
     former_members.require_no_new_debt(ctx, ctx.caller.organisation, organisation_of(request.payee))
+    currencies.require_one_currency(ctx, {ctx.caller.organisation, organisation_of(request.payee)})
     transfers.require_spare(ctx, payer, request.amount_nano)
     payer = payer.give(request.amount_nano)
     # WRITE
@@ -261,6 +262,8 @@ def list_debts(ctx: Context, request: PageOfOrganisations) -> Page[Debt]:
 accounts.transaction(roles=["settlement-agent"])(issuing.confirm_debt_paid)
 accounts.query(roles=OVERSEERS, since=3)(debts.read_debt_statement)
 accounts.transaction(roles=["settlement-agent"], since=3)(debts.book_debt_statement)
+accounts.transaction(roles=["utility"], since=CURRENCIES_STATED)(currencies.state_currency)
+accounts.query(since=CURRENCIES_STATED)(currencies.read_currencies)
 accounts.timer(deposits.expire_deposit, since=PLUGINS_GUARDED)
 
 

@@ -25,6 +25,9 @@ def reserved(party_id: str, reference: str) -> str:
     return keys.join("due", party_id, "payment", reference)
 
 
+CURRENCIES = "currencies"
+
+
 def issuer(organisation: str) -> str:
     """`issuer/<organisation>`: how much money it may issue, and what it is liable for."""
     return keys.join("issuer", organisation)

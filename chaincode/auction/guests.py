@@ -6,6 +6,7 @@ that was delivered. The market takes no fee from a guest.
 
 from collections.abc import Iterator
 
+from chaincode.accounts.currencies import require_one_currency
 from chaincode.api import Context, Forbidden, Record
 from chaincode.api import keys as api_keys
 from chaincode.api.records import Name, decode, organisation_of
@@ -29,13 +30,15 @@ def is_guest(ctx: Context, market: Market, party_id: str) -> bool:
     return (ctx.within("metering").state.find(keys.latest(organisation), Latest) or Latest()).end_s > 0
 
 
-def require_same_cap(ctx: Context, market: Market, flow: range) -> None:
-    """Raise `Forbidden` unless the caller's utility and the market's utility agree on capping gains.
+def require_same_terms(ctx: Context, market: Market, flow: range) -> None:
+    """Raise `Forbidden` unless the caller's utility and the market's have the same currency and cap on gains.
 
     During the delivery time `flow`, either both or neither must cap gains. Otherwise a home without a cap
     could cash out the credit of a friend whose utility has a cap.
     """
-    if gain_caps.caps_differ(ctx, {ctx.caller.organisation, organisation_of(market.utility)}, flow):
+    organisations = {ctx.caller.organisation, organisation_of(market.utility)}
+    require_one_currency(ctx, organisations)
+    if gain_caps.caps_differ(ctx, organisations, flow):
         raise Forbidden(needed="a utility that caps gains at that time if, and only if, the market's does")
 
 

@@ -45,7 +45,7 @@ def place_offer(ctx: Context, request: PlaceOffer) -> Offer:
     if asked.party_id == home.party_id:
         raise OwnRequest(request_id=asked.request_id)
     _require_open(ctx, asked)
-    guests.require_same_cap(ctx, home.market, asked.flow)
+    guests.require_same_terms(ctx, home.market, asked.flow)
     prices.require_price_between(
         request.price_nano_per_wh,
         lowest=_lowest_offer(ctx, home.market, asked),

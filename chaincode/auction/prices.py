@@ -71,9 +71,9 @@ def home_rates(ctx: Context, market: Market, party_id: str, start_s: int, durati
 def order_rates(ctx: Context, market: Market, slot_start_s: int) -> Rates:
     """Return the rates that apply to the caller's order in a slot; see `home_rates`.
 
-    Raises `Forbidden` if `guests.require_same_cap` refuses the caller.
+    Raises `Forbidden` if `guests.require_same_terms` refuses the caller.
     """
-    guests.require_same_cap(ctx, market, market.slot(slot_start_s))
+    guests.require_same_terms(ctx, market, market.slot(slot_start_s))
     if guests.is_guest(ctx, market, ctx.caller.party_id):
         return home_rates(ctx, market, ctx.caller.party_id, slot_start_s, market.slot_s)
     return slot_rates(ctx, market, slot_start_s)

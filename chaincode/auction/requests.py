@@ -166,7 +166,7 @@ def request_energy(ctx: Context, request: RequestEnergy) -> Request:
     _require_time(ctx, request)
     asked = _new_request(ctx, market, request, connection)
     order_ids.require_unused(ctx, keys.request(market.market_id, asked.slot_start_s, asked.request_id))
-    guests.require_same_cap(ctx, market, asked.flow)
+    guests.require_same_terms(ctx, market, asked.flow)
     ctx.caller.require_price(asked.grid_nano_per_wh, buying=True)
     home = home.promise(Side.BUY, asked.need_wh)
     account = account.lock(asked.cost_nano)

@@ -11,6 +11,7 @@ paper's Commit To Pay (CTP), and our receipt is its Energy Receipt Confirmation 
 from msgspec.structs import replace
 
 from chaincode.accounts import former_members, transfers
+from chaincode.accounts.currencies import require_one_currency
 from chaincode.api import Context, InvalidArgument, Page
 from chaincode.api.records import is_bearer, organisation_of
 from chaincode.escrow import keys, offers
@@ -67,6 +68,7 @@ def settle(ctx: Context, request: Settle) -> Paid:
     NotAPurse, IssuingLimitReached, NothingLeft : the purse was never filled, or cannot be, or has less
     EpochNotRunning, TreeNotVouched, KeySpent : the receipt does not count
     SoldOut : the deal names an offer that has less energy left
+    Forbidden : the payer's and the payee's organisations have different currencies
     NotFound : the payee has no account, or there is no such term, series, epoch, tree or offer
     """
     # READ
@@ -227,8 +229,10 @@ def _pay(ctx: Context, purse: str, payee: str, amount_nano: int) -> None:
     ------
     NothingLeft : it has less
     NotFound : a named payee has no account
+    Forbidden : the payee's organisation has another currency
     """
     _require_left(ctx, purse, amount_nano)
+    require_one_currency(ctx, {organisation_of(purse), organisation_of(payee)})
     if amount_nano:
         transfers.pay_locked(ctx, payer=purse, payee=payee, amount_nano=amount_nano)
 

@@ -6,6 +6,7 @@ from itertools import pairwise
 from msgspec.structs import replace
 
 from chaincode.accounts import transfers
+from chaincode.accounts.currencies import require_one_currency
 from chaincode.api import AlreadyExists, Context, Int64Array, InvalidArgument
 from chaincode.api.records import organisation_of
 from chaincode.governance.rules import market_rules
@@ -187,7 +188,9 @@ def create(ctx: Context, request: OpenSession, *, has_host: bool = False) -> Ses
         load_home(ctx, party_id)
         if agreed.metered and organisation_of(party_id) != ctx.caller.organisation:
             raise InvalidArgument(reason=f"a metered session is for homes of {ctx.caller.organisation}")
-    if gain_caps.caps_differ(ctx, set(map(organisation_of, request.homes)), agreed.delivery()):
+    organisations = set(map(organisation_of, request.homes))
+    require_one_currency(ctx, {ctx.caller.organisation, *organisations})
+    if gain_caps.caps_differ(ctx, organisations, agreed.delivery()):
         raise InvalidArgument(reason="the utilities of all homes must cap gains at that time, or none")
     session = Session(
         session_id=session_id,

@@ -5,6 +5,7 @@ import unicodedata
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -22,6 +23,7 @@ from market.office.customers.home_table import HomeTable, NoHomeTable, Row, read
 from market.office.customers.tariff_cells import TARIFF_COLUMNS, read_tariff_cells
 from market.tariffs.home_choices import MAIN_TARIFF, TariffChoices
 from market.tariffs.tariff import Tariff
+from wattloom.text import WINDOWS_1252
 
 METER_COLUMNS: Final = ("meter", "feed_in_meter")
 TOTAL_LABELS: Final = ("total", "totals", "sum", "summe", "gesamt", "gesamtergebnis")
@@ -162,10 +164,12 @@ def read_customers(file: Path, area_column: str = "") -> CustomerList:
 
 def _read_table(file: Path, area_column: str) -> HomeTable:
     """Read the table that an import would read. Only if there is none, a column of meter IDs is enough."""
+    # A report shows no customer's name, so it does not ask for the encoding.
+    read = partial(read_home_table, most_rows=MAX_HOMES, areas=area_column, encoding=WINDOWS_1252)
     try:
-        return read_home_table(file, most_rows=MAX_HOMES, areas=area_column)
+        return read(file)
     except NoHomeTable:
-        return read_home_table(file, most_rows=MAX_HOMES, meters_suffice=True, areas=area_column)
+        return read(file, meters_suffice=True)
 
 
 def _add_row(customers: CustomerList, row: Row) -> str:

@@ -2,6 +2,7 @@
 
 import unicodedata
 from datetime import date
+from decimal import Decimal
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Final
@@ -179,6 +180,7 @@ class Customer(Record, frozen=True, kw_only=True, weakref=True):
     vat_since : a day of the first month for which `owes_vat` holds; None: all months without an invoice
     vat_treatments : of what a member of an official split sells; they take the place of `owes_vat`
     tariffs : its tariff and its own feed-in price, each from a day on
+    confirmed_cents : its own feed-in prices that are meant, although they are above 200 cents
     repriced : set by the market when a change of `tariffs` corrects invoices
     last_inside_on : set by the market to the day on which a change moved the home outside the market
     joining_fee_paid : set if it is charged no joining fee
@@ -202,6 +204,7 @@ class Customer(Record, frozen=True, kw_only=True, weakref=True):
     vat_since: date | None = None
     vat_treatments: Choices | UnsetType = UNSET
     tariffs: TariffChoices | UnsetType = UNSET
+    confirmed_cents: Annotated[tuple[Decimal, ...], Meta(max_length=100)] | UnsetType = UNSET
     repriced: Repricing | UnsetType = UNSET
     last_inside_on: date | UnsetType = UNSET
     joining_fee_paid: bool | UnsetType = UNSET

@@ -11,6 +11,7 @@ from chaincode.escrow.statements import commitment_id, purpose_of, verify_openin
 from identity.digests import leaf_hash
 from identity.errors import IdentityRejected
 from identity.transparency_log import verify_inclusion
+from market.currencies import ask_currencies
 from market.holds.errors import PaymentRefused
 from market.holds.home import Payment, PurseOwner
 from market.holds.ledger import read_root
@@ -25,8 +26,8 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
 
     Raises
     ------
-    PaymentRefused : the payment is for another deal or payee, expires too early, or comes from an unknown
-        purse
+    PaymentRefused : the payment is for another deal or payee, is in another currency, expires too early, or
+        comes from an unknown purse
     NodeRefused, OtherPurpose, SoldOut : the deal names an offer that does not cover the deal
     ProofRefused, TooFewVotes : the commitment lacks the votes of a quorum of hold nodes
     """
@@ -37,6 +38,10 @@ async def check_payment(home: PurseOwner, payment: Payment) -> str:
         raise PaymentRefused("the deal is not what the commitment is for")
     if not home.wallet.owns(deal.payee):
         raise PaymentRefused(f"{deal.payee} is paid, which is not a purse of this wallet")
+    organisations = {organisation_of(commitment.purse), home.organisation}
+    currencies = await ask_currencies(home.client) if len(organisations) > 1 else None
+    if currencies and currencies.differ(organisations):
+        raise PaymentRefused("the buyer's utility bills in another currency")
     if deal.offer is not None:
         named = OfferRef(starts_at_s=deal.starts_at_s, offer_id=deal.offer)
         offered = await home.relay("read_offer", named, Offered)

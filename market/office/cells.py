@@ -15,6 +15,7 @@ from typing import Final
 from market.meter_files.meter_table.words import fold
 from market.meter_files.tables.moments import DateOrder, NotAMoment, UnknownOrder, is_day_number, read_moment
 from market.meter_files.tables.numbers import GAPS
+from market.tariffs.mistakes import HIGHEST_USUAL_CENTS
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, Text, figure, join_messages, message_of, prefixed
@@ -167,7 +168,15 @@ def read_yes(cell: str, column: str) -> bool:
 
 
 def unit_problem(cents: Decimal, column: str) -> CellProblem:
-    """Return the error for a price below one cent that was typed without its unit."""
+    """Return the error for a very low or high price that was typed without its unit."""
+    if abs(cents) >= 1:
+        return CellProblem(
+            "is more than %(most)s cents per kWh; check its decimal mark, or confirm it by writing "
+            "%(cents)s ct",
+            column,
+            most=HIGHEST_USUAL_CENTS,
+            cents=figure(cents, "f"),
+        )
     return CellProblem(
         "is less than one cent per kWh; write %(meant)s if you mean that, or confirm it by writing "
         "%(cents)s ct",

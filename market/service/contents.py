@@ -32,6 +32,7 @@ from market.billing.letters.reminders import read_reminder
 from market.office.invoice_runs.late_decision_backup import read_decisions
 from market.office.invoice_runs.late_invoicing import read_late_corrections
 from market.office.invoice_runs.report import last_run
+from market.storage.example_decisions import read_example_decisions
 from market.storage.folder import Town
 from market.storage.heartbeat import file_of, read_note, write_note
 from market.storage.meter_enrolment import require_register
@@ -167,6 +168,7 @@ KINDS: Final = (
     Kind("tariffs", rf"{DAY}\.yaml", lambda town, file: town.tariffs.of_day(date.fromisoformat(file.stem))),
     Kind("tariffs", r"admissions\.json", lambda town, _: town.tariffs.admissions()),
     Kind("tariffs", r"corrections\.json", lambda town, _: read_corrections(town.path)),
+    Kind("tariffs", r"example\.json", lambda town, _: read_example_decisions(town.path)),
     Kind("tariffs", r"rounds\.json", lambda town, _: read_rounds(town.path)),
     Kind("tariffs/spot", rf"{DAY}(\.provisional|\.pending|\.late)?\.csv", _spot_prices),
     Kind("invoices", "FORMAT", lambda town, _: numbering.INVOICES_FOLDER.require(town.invoices)),

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import date, timedelta
 
 from msgspec.structs import replace
@@ -13,7 +13,7 @@ from market.billing.invoicing.months import days_of
 from market.storage.folder import Town
 from market.storage.periods import PeriodChange
 from market.storage.records import Records
-from market.storage.records.changes import Transaction
+from market.storage.records.changes import Difference, Transaction
 
 HomeDays = Mapping[str, Iterable[date]]
 
@@ -36,6 +36,19 @@ def importing(town: Town, records: Records, late: dict[str, set[date]]) -> Itera
         mark_late(town, transaction, changed)
     for home, days in changed.items():
         late.setdefault(home, set()).update(days)
+
+
+class _RolledBack(Exception):
+    """Ends the transaction of a trial."""
+
+
+@contextmanager
+def trying(records: Records, differences: list[Difference]) -> Iterator[Transaction]:
+    """Open a transaction that stores nothing, and adds the readings that it would change to `differences`."""
+    with suppress(_RolledBack), records.transaction() as transaction:
+        transaction.differences = differences
+        yield transaction
+        raise _RolledBack
 
 
 def mark_late_move(town: Town, transaction: Transaction, change: PeriodChange, today: date) -> None:

@@ -1,12 +1,13 @@
 """Check whether this market's homes can use another utility's order books.
 
-Both markets need the same slots, days and cap on gains, and the other utility's gate must not close too
-early.
+Both markets need the same currency, slots, days and cap on gains, and the other utility's gate must not close
+too early.
 """
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from chaincode.accounts.currencies import Currencies
 from chaincode.api import InvalidArgument, NotFound
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import organisation_of
@@ -38,7 +39,14 @@ def find_misfit(client: Client, settings: MarketSettings, at_s: int) -> Text:
             has_cap[ref.organisation] = False
             client.evaluate("metering:read_gain_cap", ref, whole(GainCap))
             has_cap[ref.organisation] = True
-    return _misfit(settings, market, tariff, at_s) or _cap_misfit(has_cap)
+    currencies = Currencies()
+    with _if_found():
+        currencies = client.evaluate("accounts:read_currencies", None, Currencies)
+    return (
+        _currency_misfit(settings, market, currencies)
+        or _misfit(settings, market, tariff, at_s)
+        or _cap_misfit(has_cap)
+    )
 
 
 async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -> Text:
@@ -57,7 +65,14 @@ async def ask_misfit(client: AsyncClient, settings: MarketSettings, at_s: int) -
             has_cap[ref.organisation] = False
             await client.evaluate("metering:read_gain_cap", ref, whole(GainCap))
             has_cap[ref.organisation] = True
-    return _misfit(settings, market, tariff, at_s) or _cap_misfit(has_cap)
+    currencies = Currencies()
+    with _if_found():
+        currencies = await client.evaluate("accounts:read_currencies", None, Currencies)
+    return (
+        _currency_misfit(settings, market, currencies)
+        or _misfit(settings, market, tariff, at_s)
+        or _cap_misfit(has_cap)
+    )
 
 
 def read_book(client: Client, market_id: str) -> Market | None:
@@ -72,6 +87,19 @@ def _days(settings: MarketSettings, market: Market | None, at_s: int) -> list[Pe
     start_s = settings.slots_of(settings.calendar.day(at_s)).start
     names = () if market is None else (settings.organisation, organisation_of(market.utility))
     return [PeriodRef(organisation=name, slot_start_s=start_s) for name in names]
+
+
+def _currency_misfit(settings: MarketSettings, market: Market | None, currencies: Currencies) -> Text:
+    host = organisation_of(market.utility) if market else settings.organisation
+    if not currencies.differ([settings.organisation, host]):
+        return ""
+    return Message(
+        "the order books of %(market)s are in %(theirs)s, and this market bills in %(ours)s; remove "
+        "trading.market",
+        market=settings.market_id,
+        theirs=currencies.by_organisation[host],
+        ours=currencies.by_organisation[settings.organisation],
+    )
 
 
 def _cap_misfit(has_cap: dict[str, bool]) -> Text:

@@ -1,10 +1,10 @@
-"""Keep a real market from billing prices that nobody has meant: an example's, none, or euros typed as cents.
+"""Keep a real market from billing prices that nobody has meant: an example's, none, or mistyped ones.
 
 A tariff's `confirmed_cents` lists the prices that look like that, but are meant. Earlier releases have opened
-days at the example's prices, so invoices price such days by the market's first own tariff.
+days at the example's prices, so first invoices price such days by the market's first own tariff.
 """
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from datetime import date
 from decimal import Decimal
@@ -13,6 +13,7 @@ from typing import Final
 from market.billing.bills.inside_prices import inside_history
 from market.billing.bills.key import BillingError, SharingKey
 from market.storage.countries import EXAMPLE_KEY
+from market.storage.example_decisions import read_example_decisions
 from market.storage.folder import Town
 from market.tariffs.cautions import nearest_day
 from market.tariffs.charges import ChargePart
@@ -20,7 +21,7 @@ from market.tariffs.marketable import require_marketable
 from market.tariffs.mistakes import no_prices
 from market.tariffs.price_lines import extended
 from market.tariffs.tariff import Tariff, TariffError
-from market.tariffs.unit_slips import doubtful_cents, is_below_one_cent, listed_cents, unit_message
+from market.tariffs.unit_slips import doubtful_cents, high_cents, is_doubtful, listed_cents, unit_message
 from wattloom.messages import Message, Remedy
 
 UTILITY_EXAMPLE_CENTS: Final = frozenset(map(Decimal, (16, 24, 36)))
@@ -50,7 +51,7 @@ def is_example(town: Town, tariff: Tariff) -> bool:
     if town.is_simulated:
         return False
     found = [example_cents(town, tariff, date.fromordinal(day)) for day in tariff.changes()]
-    return all(found) and not all(cents <= _confirmed(town, tariff) for cents in found)
+    return all(found) and not all(cents <= confirmed_cents(town, tariff) for cents in found)
 
 
 def unconfirmed_example(town: Town, tariff: Tariff, since: date) -> list[Decimal]:
@@ -59,7 +60,7 @@ def unconfirmed_example(town: Town, tariff: Tariff, since: date) -> list[Decimal
         return []
     later = [date.fromordinal(day) for day in tariff.changes() if day > since.toordinal()]
     found = {cents for day in (since, *later) for cents in example_cents(town, tariff, day)}
-    return sorted(found - _confirmed(town, tariff)) if found else []
+    return sorted(found - confirmed_cents(town, tariff)) if found else []
 
 
 def unconfirmed_example_key(town: Town, tariff: Tariff, key: SharingKey) -> list[Decimal]:
@@ -68,14 +69,16 @@ def unconfirmed_example_key(town: Town, tariff: Tariff, key: SharingKey) -> list
     if cents is None or not town.settings.sharing or key != town.sharing_key():
         return []
     is_unedited = (town.path / town.settings.sharing).read_bytes() == EXAMPLE_KEY.encode()
-    return [cents] if is_unedited and cents not in _confirmed(town, tariff) else []
+    return [cents] if is_unedited and cents not in confirmed_cents(town, tariff) else []
 
 
 def unconfirmed_slips(town: Town, tariff: Tariff, key: SharingKey, since: date) -> list[Decimal]:
-    """Return the unconfirmed prices of a tariff and a key from a day on that look like euros."""
+    """Return the unconfirmed prices of a tariff and a key from a day on that are very low or high."""
     inside = [price.amount for last, price in inside_history(key) if price and last >= since]
-    found = dict.fromkeys([*doubtful_cents(tariff, since), *filter(is_below_one_cent, inside)])
-    return [cents for cents in found if cents not in _confirmed(town, tariff)]
+    found = dict.fromkeys(
+        [*doubtful_cents(tariff, since), *(it for it in inside if is_doubtful(it, tariff.currency))]
+    )
+    return [cents for cents in found if cents not in confirmed_cents(town, tariff)]
 
 
 def require_own_prices(town: Town, tariff: Tariff, since: date, key: SharingKey | None = None) -> None:
@@ -101,6 +104,19 @@ def require_own_prices(town: Town, tariff: Tariff, since: date, key: SharingKey 
         raise PricesUnconfirmed(unit_message(town.settings.tariff, slips))
 
 
+def require_no_high_prices(
+    town: Town, tariff: Tariff, days: Sequence[date], meant: Container[Decimal]
+) -> None:
+    """Raise `PricesUnconfirmed` if an earlier release has opened some days at a price that is too high."""
+    high = [cents for cents in high_cents(tariff, days[0], days[-1]) if cents not in meant]
+    if slips := [cents for cents in high if cents not in confirmed_cents(town, tariff)]:
+        raise PricesUnconfirmed(
+            "%(reason)s",
+            reason=unit_message(town.settings.tariff, slips),
+            remedy=Remedy("or correct the billed price", page="office.price_correction.show"),
+        )
+
+
 def in_place_of_example(town: Town, tariff: Tariff, day: date) -> Tariff:
     """Return the tariff by which a day is invoiced that has `tariff`: itself, unless it is the example.
 
@@ -108,7 +124,7 @@ def in_place_of_example(town: Town, tariff: Tariff, day: date) -> Tariff:
     ------
     PricesUnconfirmed : it is the example, and the market still has no prices of its own
     """
-    if not _gives_way(town, tariff):
+    if not gives_way(town, tariff):
         return tariff
     history = town.tariffs
     for later in (history.of_day(first) for first in history.first_days() if first > day):
@@ -123,9 +139,11 @@ def in_place_of_example(town: Town, tariff: Tariff, day: date) -> Tariff:
 def tariff_without_example(town: Town, first: date, *, before: date) -> Tariff | None:
     """Return the tariff of some days with the market's own prices in place of the example's.
 
-    Returns None if none of the days from `first` until `before` has the example. Raises as
-    `in_place_of_example`.
+    Returns None if none of the days from `first` until `before` has the example, or if a person has
+    decided that the month keeps its prices. Raises as `in_place_of_example`.
     """
+    if (decision := read_example_decisions(town.path).get(first)) and not decision.corrects:
+        return None
     history = town.tariffs
     starts = [start for start in history.first_days() if start < before] or history.first_days()[:1]
     begun = max((start for start in starts if start <= first), default=date.min)
@@ -141,7 +159,7 @@ def example_days(town: Town, days: Iterable[date]) -> dict[date, SharingKey]:
     """Return the days that have the example, each with the key as it held when the own prices began."""
     history = town.tariffs
     starts = history.first_days()
-    own = [start for start in starts if (opened := history.of_day(start)) and not _gives_way(town, opened)]
+    own = [start for start in starts if (opened := history.of_day(start)) and not gives_way(town, opened)]
     key = town.sharing_key()
     found = {}
     for day in days:
@@ -151,7 +169,7 @@ def example_days(town: Town, days: Iterable[date]) -> dict[date, SharingKey]:
     return found
 
 
-def _gives_way(town: Town, tariff: Tariff) -> bool:
+def gives_way(town: Town, tariff: Tariff) -> bool:
     """Tell whether invoices price the days of a stored tariff by the market's first own one."""
     # Before prices could be confirmed, a treasurer did that by saving the form. Those invoices must stay.
     return is_example(town, tariff) and not (town.mode.has_treasurer and tariff.source == FORM_SOURCE)
@@ -175,10 +193,10 @@ def _missing_price(town: Town, tariff: Tariff) -> Message | None:
         )
     else:
         return None
-    return None if 0 in _confirmed(town, tariff) else missing
+    return None if 0 in confirmed_cents(town, tariff) else missing
 
 
-def _confirmed(town: Town, tariff: Tariff) -> set[Decimal]:
+def confirmed_cents(town: Town, tariff: Tariff) -> set[Decimal]:
     """Return the prices that a tariff confirms, and those that the tariff file confirms for earlier ones."""
     confirmed = set(tariff.confirmed_cents or ())
     with suppress(TariffError):

@@ -13,6 +13,7 @@ from market import inventory
 from market.billing.bills.key import BillingError, SharingKey
 from market.billing.invoicing.corrected_prices import CorrectedPrices, PriceCorrection
 from market.billing.invoicing.months import Month, days_of, months_later
+from market.storage.example_decisions import read_example_decisions
 from market.storage.exchange_prices import ExchangeQuery
 from market.storage.folder import Town
 from market.storage.modes import MONTHS
@@ -43,8 +44,10 @@ def add_correction(folder: Path, correction: PriceCorrection) -> None:
     inventory.write(folder / CORRECTIONS, content, mode=files.PUBLIC)
 
 
-def with_corrections(town: Town, month: Month, corrections: Sequence[PriceCorrection]) -> Month:
-    """Return a month that is invoiced at the corrected prices, and never at the example's.
+def with_corrections(
+    town: Town, month: Month, corrections: Sequence[PriceCorrection], *, keeps_example: bool = False
+) -> Month:
+    """Return a month at the corrected prices, and at the example's only with `keeps_example`.
 
     Raises
     ------
@@ -56,7 +59,8 @@ def with_corrections(town: Town, month: Month, corrections: Sequence[PriceCorrec
     if month.billed or month.by_tariff:
         if not town.tariffs.first_days():  # `bill_closed_days_from` has days invoiced by the tariff file
             require_own_prices(town, tariff, month.first)
-        if real := tariff_without_example(town, month.first, before=months_later(month.first, 1)):
+        end = months_later(month.first, 1)
+        if not keeps_example and (real := tariff_without_example(town, month.first, before=end)):
             tariff = town.with_later_tariffs(real).with_spot(_spot_prices(town, month, real))
             at_example = example_days(town, days_of(month.first))
     for correction in own:
@@ -86,9 +90,11 @@ def months_to_correct(folder: Path, last_run_on: date, through: date) -> set[dat
 
     A correction counts for some months after its entry, because a home's invoice may be held back at first.
     """
-    months = set()
+    since = months_later(last_run_on, -MONTHS)
+    decisions = read_example_decisions(folder)
+    months = {month for month, each in decisions.items() if each.entered_on >= since and month <= through}
     for correction in read_corrections(folder):
-        if correction.entered_on >= months_later(last_run_on, -MONTHS):
+        if correction.entered_on >= since:
             month = (correction.valid_from or through).replace(day=1)
             while month <= through and correction.touches(month):
                 months.add(month)

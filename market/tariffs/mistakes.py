@@ -17,7 +17,7 @@ from market.tariffs.charges import CENT_PER_KWH, Charge, EnergyFrom
 from market.tariffs.tariff import Tariff
 from market.tariffs.times import EXAMPLES, TimeWindow, Validity, first_time
 from wattloom.form import WrongField
-from wattloom.messages import SEPARATOR, Message, figure, joined, message_of, prefixed
+from wattloom.messages import SEPARATOR, Message, joined, message_of, prefixed
 
 USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
 """Typical spot price, cents per kWh. For other currencies the tariff's fallback price is used."""
@@ -225,19 +225,7 @@ def _refuse_twice_due(tariff: Tariff, part: str) -> None:
 
 
 def _doubts_of_lines(tariff: Tariff) -> list[Doubt]:
-    return [*_added_windows(tariff), *_never_due(tariff), *_high_prices(tariff)]
-
-
-def _high_prices(tariff: Tariff) -> Iterator[Doubt]:
-    if tariff.currency not in USUAL_SPOT_CENTS:
-        return
-    lines = (*tariff.charges, *tariff.feed_in, *(tariff.grid_prices or ()))
-    for cents in sorted({line.cents_per_kwh for line in lines}):
-        if abs(cents) > HIGHEST_USUAL_CENTS:
-            finding = Message(
-                "%(cents)s cents per kWh is far outside the usual prices", cents=figure(cents, "f")
-            )
-            yield Doubt(finding, Message("check its unit and its decimal point"))
+    return [*_added_windows(tariff), *_never_due(tariff)]
 
 
 def _added_windows(tariff: Tariff) -> Iterator[Doubt]:

@@ -108,7 +108,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
     tariffs : further tariffs, which homes have by name
     earlier_vat : in a market with a treasurer, the rates that hold before `vat_percent` begins, oldest first
     includes_suppliers_vat : set once a community without VAT has entered the grid price that it really pays
-    confirmed_cents : the prices per kWh that are meant, although they are below one cent or the example's
+    confirmed_cents : the prices that are meant, although they are very low or high, or the example's
     """
 
     name: Annotated[str, Meta(min_length=1, max_length=100)]

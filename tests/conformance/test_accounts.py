@@ -1,5 +1,6 @@
 """Money moves in the same ways, and stays where the rules say no."""
 
+from chaincode.accounts.currencies import Currencies, StateCurrency
 from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
 from chaincode.accounts.records import (
     Account,
@@ -87,6 +88,13 @@ def test_a_home_with_credit_has_more_to_spend_and_no_more_to_give(town):
     assert (granted.free_nano, granted.balance_nano) == (150, 100)
     refusal = anna.refusal("accounts:transfer", Transfer(payee=bert.party_id, amount_nano=101))
     assert (refusal.code, refusal.details) == ("INSUFFICIENT_FUNDS", {"free_nano": 100, "needed_nano": 101})
+
+
+def test_a_utility_states_its_currency_for_all_to_read(town):
+    [anna] = town.homes(1)
+    town.member("grid", "utility").submit("accounts:state_currency", StateCurrency(currency="EUR"))
+    assert anna.refusal("accounts:state_currency", StateCurrency(currency="CHF")).code == "FORBIDDEN"
+    assert anna.query("accounts:read_currencies", None, Currencies).by_organisation["north"] == "EUR"
 
 
 def test_more_than_is_free_cannot_be_spent_and_the_refusal_has_the_amounts(town):

@@ -108,7 +108,6 @@ def propose_charter(
     The charter takes its slots, time zone, currency and the time of its session from your settings.
     """
     day = office.parse_day(first_day)
-    price = office.parse_price(energy_price)
     limits_kw = office.parse_limits(most_kw or ())
     with _desk(folder, write=write) as desk:
         charter = office.draft_charter(
@@ -117,7 +116,7 @@ def propose_charter(
             name=name,
             partners=partners,
             first_day=day,
-            energy_cents_per_kwh=price,
+            energy_cents_per_kwh=office.parse_price(energy_price, desk.town.tariff().currency),
             most_kw=limits_kw,
         )
         _sign(desk, charter, write=write)

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from identity import files
 from market.billing.bank.items import open_items
 from market.households.household import Household
+from market.meter_files.tables.code_pages import CODE_PAGES
 from market.office.cells import CellProblem, printable
 from market.office.customers.customer_cells import cells_of_home
 from market.office.customers.home_cells import home_cells
@@ -52,6 +53,13 @@ def import_homes(
             "without resident_since. Readings from then on serve forecasts. Default: unchanged.",
         ),
     ] = None,
+    encoding: Annotated[
+        str,
+        typer.Option(
+            help=f"Encoding of a CSV file that is not in Unicode: {', '.join(CODE_PAGES)}. Default: "
+            "windows-1252 if all letters are usual in German or French; otherwise the import asks."
+        ),
+    ] = "",
 ) -> None:
     """Import homes, meters, customers and mandates from a table, or show what that would change.
 
@@ -59,8 +67,10 @@ def import_homes(
     `wattloom market export-homes --template` writes an empty one.
     """
     town = Town(folder)
+    if encoding and encoding.lower() not in CODE_PAGES:
+        fail(f"--encoding {encoding}: write one of {', '.join(CODE_PAGES)}; UTF-8 needs no option")
     try:
-        table = read_home_table(file, by_point=town.mode.has_metering_points)
+        table = read_home_table(file, by_point=town.mode.has_metering_points, encoding=encoding)
     except CellProblem as problem:
         fail(f"{file}: {problem}")
     if resident_since is not None:

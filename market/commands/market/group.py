@@ -25,6 +25,7 @@ _COMMANDS_IN: Final = {
     "customers": "import-homes export-homes homes customer invite-homes",
     "demo": "demo",
     "documents": "invoice-terms charge credit cancel reissue",
+    "example_prices": "example-prices",
     "held_readings": "held-readings",
     "homes": "add-home change-home readings",
     "init": "init",
@@ -74,7 +75,14 @@ PANELS: Final[Panels] = {
         *("changes", "verify-log"),
     ),
     "Certified meters": ("trust-manufacturer", "enrol-meter", "meter-settings", "meters", "revoke-meter"),
-    "Invoices and the bank": ("invoices", "late-corrections", "bank-files", "bookkeeping", "utilities"),
+    "Invoices and the bank": (
+        "invoices",
+        "late-corrections",
+        "example-prices",
+        "bank-files",
+        "bookkeeping",
+        "utilities",
+    ),
     "Joint communities": ("charters", "propose-charter", "sign-charter", "leave-charter"),
     "Single invoices": ("invoice-terms", "charge", "credit", "cancel", "reissue"),
     "Money that comes back": (

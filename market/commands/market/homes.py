@@ -25,6 +25,7 @@ from market.storage.folder import Town
 from market.storage.readings.day_readings import readings_of
 from market.storage.readings.file_import import held_warning, keep_layout, take_file
 from market.storage.readings.held import release_held
+from market.storage.readings.replacing import ClerksWord
 from market.storage.readings.silent_meters import SilentMeter, silent_meters
 from market.storage.readings.split_import import UnknownMeters
 from market.storage.records import Records
@@ -181,6 +182,14 @@ def readings(
             "later files. Default: the layouts that the market has.",
         ),
     ] = None,
+    replace: Annotated[
+        bool,
+        typer.Option(
+            "--replace",
+            help="Let a file that was imported before replace the readings of later files. Default: it only "
+            "fills missing readings.",
+        ),
+    ] = False,
 ) -> None:
     """Import meter files, and show which meters are missing on each day.
 
@@ -194,7 +203,7 @@ def readings(
     refusals = []
     for file in files or ():
         try:
-            _import(town, records, file, layout)
+            _import(town, records, file, layout, ClerksWord(replaces_later=replace))
         except DataError as fault:
             is_awaited = isinstance(fault, UnknownMeters) and fault.meters
             refusals.append(f"{fault}; then import this file again" if is_awaited else str(fault))
@@ -233,9 +242,10 @@ def require_connection(connection_kw: float | None) -> None:
         fail(f"--connection-kw {connection_kw:g}: the ledger takes up to {LARGEST_CONNECTION_KW:g} kW")
 
 
-def _import(town: Town, records: Records, file: Path, layout: Path | None) -> None:
+def _import(town: Town, records: Records, file: Path, layout: Path | None, word: ClerksWord) -> None:
     """Import a file and print the result; a layout that was used for it is stored."""
-    taken = take_file(town, records, file, layouts=[] if layout is None else [layout])
+    layouts = [] if layout is None else [layout]
+    taken = take_file(town, records, file, layouts=layouts, word=word, clock_s=market_now_s(town, records))
     log_readings(records, command_user(), file.name, taken.homes, len(taken.days))
     typer.echo(f"{file}: {taken.understood}", err=True)
     typer.echo(

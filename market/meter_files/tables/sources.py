@@ -11,6 +11,7 @@ from typing import IO, NamedTuple
 
 from market.meter_files.meter_table.part_names import paired
 from market.meter_files.tables import table
+from market.meter_files.tables.code_pages import code_page_of
 from market.meter_files.tables.large_tables import PARQUET, read_large_blocks, read_parquet
 from market.meter_files.tables.table import (
     Block,
@@ -25,10 +26,13 @@ from market.meter_files.tables.table import (
 from market.meter_files.tables.wide_sheets import Streaming, streamed_book
 from market.meter_files.tables.workbooks import sheets_of
 from wattloom.messages import Message, figure
+from wattloom.text import read_characters
 
 ZIP, OLD_WORKBOOK = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 WORKBOOK_HAS = {"xl/workbook.xml", "xl/workbook.bin", "content.xml"}
 JSON = re.compile(r'\s*(\{\s*["}]|\[\s*[\[{\]])')
+MAX_NAMES_BYTES = 64 << 20
+"""The part of a table with names that shows its encoding; the longest list of homes is shorter."""
 MAX_MEMBERS = 10_000
 MAX_SHEET_CELLS = 20_000_000
 """Rows times columns of a sheet, which is in memory as a whole."""
@@ -85,6 +89,7 @@ class Intake(NamedTuple):
     streaming : sheets that may be of any size; a workbook that has one is read for these alone
     large : whether Parquet files are read, and text files that are not XML may be of any length
     is_glance : whether only the first rows will be read
+    code_page : for a table with names, the encoding that a person has chosen, or else an empty text
     """
 
     most_bytes: int | None = None
@@ -93,6 +98,7 @@ class Intake(NamedTuple):
     streaming: Streaming | None = None
     large: bool = False
     is_glance: bool = False
+    code_page: str | None = None
 
 
 def parts_of(file: Path, intake: Intake | None = None, content: Opener | None = None) -> Iterator[FilePart]:
@@ -173,8 +179,14 @@ def _verify_checksum(member: Opener) -> None:
 def _text(file: Path, content: Opener, name: str, home: str, intake: Intake) -> Iterator[FilePart]:
     most_bytes = intake.most_bytes or table.MAX_BYTES
     part = partial(FilePart, name, home, source=content)
+    encoding = ""
+    if intake.code_page is not None:
+        with content() as stream:
+            encoding = code_page_of(file, read_characters(stream, MAX_NAMES_BYTES), intake.code_page)
     try:
-        text = open_text(file, content, most_bytes=sys.maxsize if intake.large else most_bytes)
+        text = open_text(
+            file, content, most_bytes=sys.maxsize if intake.large else most_bytes, encoding=encoding
+        )
     except NoReadings as reason:
         yield part(NoReadings(file=file, part=name, problem=reason.problem, remedy=reason.remedy))
         return

@@ -15,10 +15,10 @@ import gzip
 import io
 import lzma
 import re
-import threading
 import unicodedata
 import zipfile
 import zlib
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy
@@ -169,12 +169,6 @@ HEADER_WITHIN_LINES = 40
 """A header may be preceded by this many lines of title."""
 SEPARATORS = ";\t|,"
 """The comma is tried last, because it also occurs in numbers."""
-SAMPLE_LINES, SAMPLE_WIDTH = 100, 500
-"""The part of a table in which its separator is looked for, which bounds the time that this takes."""
-NOT_IN_SAMPLE: Final = re.compile(r', |[^\w\s.,;:|"/@+()-]')
-"""CleverCSV would split at the commas of names and addresses, and try each rare sign as an escape."""
-_DETECTOR_LOCK: Final = threading.Lock()
-"""CleverCSV changes a global limit while it works."""
 LOOK_AT_LINES = 200
 BLOCK_CELLS = 100_000
 """Number of cells held in memory as text at one time."""
@@ -298,9 +292,11 @@ def _unpacked(content: IO[bytes], start: bytes) -> IO[bytes]:
     return cast("IO[bytes]", gzip.open(content)) if start.startswith(b"\x1f\x8b") else content
 
 
-def open_text(file: Path, content: Opener, *, most_bytes: int | None = None) -> IO[str]:
-    """Open content as text, after a first pass that checks encoding and length. May raise `DataError`."""
-    encoding = ""
+def open_text(file: Path, content: Opener, *, most_bytes: int | None = None, encoding: str = "") -> IO[str]:
+    """Open content as text, after a first pass that checks its length and finds any missing `encoding`.
+
+    May raise `DataError`.
+    """
     size = 0
     unbroken = 0
     most_bytes = most_bytes or MAX_BYTES
@@ -428,16 +424,18 @@ def clean(cell: str) -> str:
 
 
 def separator_of(head: Sequence[str]) -> str:
-    """Return the separator of a table, which its first line may state, from its first lines."""
-    lines = [line[:SAMPLE_WIDTH].rstrip("\r\n") for line in head if line.strip()][:SAMPLE_LINES]
+    """Detect the separator: the one that gives at least half of the first lines a consistent width."""
+    lines = [line for line in head if line.strip()]
     if lines and (said := re.match(rf"(?:sep=|100(?=.NEM1))([{SEPARATORS}])", lines[0])):
         return said[1]
-    sample = NOT_IN_SAMPLE.sub("", "\n".join(lines))
-    signs = [sign for sign in SEPARATORS if sign in sample] or [","]
-    if len(signs) == 1:
-        return signs[0]
-    from clevercsv import Detector  # its import takes a third of a second
-
-    with _DETECTOR_LOCK:
-        dialect = Detector().detect(sample, delimiters=signs)
-    return dialect.delimiter if dialect and dialect.delimiter else signs[0]
+    lines = [re.sub(r'"[^"]*"', "", line) for line in lines]
+    counts = {sign: Counter(line.count(sign) for line in lines if sign in line) for sign in SEPARATORS}
+    has_even_commas = list(counts[","].values()) == [len(lines)]
+    for sign, widths in counts.items():
+        if sign == "|" and max(counts[","].values(), default=0) > widths.total():
+            continue  # within a cell, as in ENTSO-E's BZN|NL
+        if has_even_commas and sign not in lines[0] and (len(lines) == 2 or lines[0].count(",") > 1):
+            continue  # within the cells of a short table, as in two e-mail addresses
+        if widths and 2 * sum(count for _, count in widths.most_common(3)) >= len(lines):
+            return sign
+    return ","

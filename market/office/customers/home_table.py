@@ -185,20 +185,22 @@ def read_home_table(
     most_rows: int | None = None,
     meters_suffice: bool = False,
     areas: str = "",
+    encoding: str = "",
 ) -> HomeTable:
     """Read a CSV file, or the one sheet of a workbook that has homes.
 
     With `by_point`, a table that has the column direction has a row for each metering point of a member.
     `most_rows` replaces `MAX_ROWS`. With `meters_suffice`, a table needs no other column than meter.
     If exactly one column has the heading `areas`, it is also returned as the column area.
+    `encoding` counts for a text that is not in Unicode.
 
     Raises
     ------
-    DataError : the file cannot be read
+    DataError : the file cannot be read; it is `UnclearEncoding` if a person must choose its encoding
     CellProblem : it has no table of homes, or more than one
     ReaderAway : the process that reads files is not to be had
     """
-    return read_apart(file, partial(_read, file, by_point, most_rows, meters_suffice, areas))
+    return read_apart(file, partial(_read, file, by_point, most_rows, meters_suffice, areas, encoding))
 
 
 def _read(
@@ -207,10 +209,11 @@ def _read(
     most_rows: int | None = None,
     meters_suffice: bool = False,
     areas: str = "",
+    encoding: str = "",
 ) -> HomeTable:
     table, found = None, []
     with reading(file):
-        for part in parts_of(file, Intake(as_shown=True)):
+        for part in parts_of(file, Intake(as_shown=True, code_page=encoding)):
             if isinstance(part.content, str | NoReadings):
                 continue
             notes = list[CellProblem]()

@@ -17,7 +17,7 @@ from market.tariffs.home_choices import (
     with_value,
 )
 from market.tariffs.tariff import Tariff
-from market.tariffs.unit_slips import is_below_one_cent
+from market.tariffs.unit_slips import is_below_one_cent, lacks_decimal_mark
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 FEED_IN: Final = "feed_in_cents_per_kwh"
@@ -109,6 +109,16 @@ def changed_values(cells: Cells, before: Sequence[TariffChoice]) -> dict[str, ob
     if "shares" in cells:
         values["shares"] = read_yes(cells["shares"], "shares") if cells["shares"].strip() else UNSET
     return {field: value for field, value in values.items() if value != getattr(newest, field)}
+
+
+def high_own_price(cells: Cells, before: Sequence[TariffChoice], tariff: Tariff) -> Decimal | None:
+    """Return a row's new feed-in price if it is very high; raise `CellProblem` unless it is confirmed."""
+    cents = changed_values(cells, before).get(FEED_IN)
+    if not isinstance(cents, Decimal) or not lacks_decimal_mark(cents, tariff.currency):
+        return None
+    if not has_cent_unit(cells[FEED_IN]) and cents not in (tariff.confirmed_cents or ()):
+        raise unit_problem(cents, FEED_IN)
+    return cents
 
 
 def _with_corrected_day(choices: TariffChoices, fields: Sequence[str], since: date) -> TariffChoices:

@@ -13,7 +13,12 @@ from market.office.cells import CellProblem, Say
 from market.office.customers.customer_cells import choices_of
 from market.office.customers.lookup import homes_customers
 from market.office.customers.member_cells import needs_price_permission
-from market.office.customers.tariff_cells import changed_values, read_tariff_cells, with_known_tariff
+from market.office.customers.tariff_cells import (
+    changed_values,
+    high_own_price,
+    read_tariff_cells,
+    with_known_tariff,
+)
 from market.office.homes.price_periods import PriceOutlook, PricePeriod
 from market.office.homes.price_warnings import PriceChange, doubts_of_prices
 from market.storage.folder import Town
@@ -87,6 +92,8 @@ class Handover:
         )
 
     def _known_cells(self, before: TariffChoices) -> dict[str, str]:
-        if "tariff" not in self._cells:
+        if not self._cells:
             return self._cells
-        return with_known_tariff(self._cells, self._town.stated_tariff(), before)
+        tariff = self._town.stated_tariff()
+        high_own_price(self._cells, before, tariff)
+        return with_known_tariff(self._cells, tariff, before)

@@ -23,7 +23,7 @@ from market.office.customers.customer_cells import customer_from
 from market.office.customers.home_table import Row
 from market.storage.records.change_log import FieldChange
 from market.storage.records.points import MeteringPoint
-from market.tariffs.unit_slips import is_below_one_cent
+from market.tariffs.unit_slips import is_doubtful
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 
 POINT_COLUMNS: Final = ("meter", "direction", "since", "until", "cents_per_kwh", "tariff")
@@ -195,7 +195,8 @@ def _with_point(
         )
     cents = new.cents_per_kwh
     is_known = any((old.key, old.cents_per_kwh) == (new.key, cents) for old in points)
-    if cents and is_below_one_cent(cents) and not is_known and not has_cent_unit(cells["cents_per_kwh"]):
+    is_unusual = cents and is_doubtful(cents, "EUR")  # an official split is billed in euros or francs
+    if cents and is_unusual and not is_known and not has_cent_unit(cells["cents_per_kwh"]):
         raise unit_problem(cents, "cents_per_kwh")
     kept = []
     for old in points:

@@ -12,7 +12,7 @@ from market.billing.customers import Customer, Language
 from market.households.household import Household
 from market.office.cells import CellProblem, Cells, read_day
 from market.office.customers.customer_cells import choices_of, customer_from
-from market.office.customers.tariff_cells import LAST_CHANGE, with_known_tariff
+from market.office.customers.tariff_cells import LAST_CHANGE, high_own_price, with_known_tariff
 from market.office.homes.moves import former_tenant, next_tenant
 from market.office.homes.price_periods import PriceOutlook
 from market.office.homes.price_warnings import PriceChange, doubts_of_history, doubts_of_prices
@@ -80,6 +80,8 @@ class RowPrices:
             inherited=choices,
             undated_since=lambda: self._undated_since(home) if home and is_known else date.min,
         )
+        if self._stated and (cents := high_own_price(cells, choices, self._stated)):
+            customer = replace(customer, confirmed_cents=tuple({*(customer.confirmed_cents or ()), cents}))
         with suppress(TariffError):
             customer = with_leaving(customer, choices, self.outlook, self._today) if is_known else customer
         return with_repricing(customer, before, self._free, self._today)

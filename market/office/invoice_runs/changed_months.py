@@ -16,6 +16,7 @@ from market.billing.invoicing.documents import invoiced_months
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import DAY, months_later
 from market.office.customers.lookup import customers_of
+from market.storage.example_decisions import read_example_decisions
 from market.storage.folder import Town
 from market.storage.price_corrections import read_corrections
 from market.storage.records import Records
@@ -51,6 +52,8 @@ def _hashes(town: Town, records: Records, months: list[date]) -> dict[date, str]
     inputs: dict[date, list[object]] = {
         month: [each for each in corrections if each.touches(month)] for month in months
     }
+    for month, decision in read_example_decisions(town.path).items():
+        inputs.get(month, []).append(decision)
     if town.mode.has_treasurer and months:  # a utility's service corrects everything else by itself
         customers = customers_of(town, records)
         points = sorted(records.points().items())

@@ -33,7 +33,9 @@ from market.billing.pdf.particulars import missing_particulars
 from market.local_time import named_days
 from market.office.invoice_runs import after_restore
 from market.office.invoice_runs.erased_homes import billed_to_erased
+from market.office.invoice_runs.example_questions import undecided_days, undecided_split
 from market.office.invoice_runs.former_homes import report_former_homes
+from market.office.invoice_runs.high_prices import with_high_prices
 from market.office.invoice_runs.late_invoicing import read_late_months, waiting_warnings
 from market.office.invoice_runs.missed_days import first_closed_day
 from market.office.invoice_runs.months import (
@@ -57,6 +59,7 @@ from market.office.invoice_runs.year_end import DECEMBER_CHANGES, require_year_e
 from market.storage.agenda import INCOMPLETE, Duty
 from market.storage.folder import SETTINGS
 from market.storage.modes import MONTHS
+from market.storage.own_prices import require_no_high_prices
 from market.storage.price_corrections import read_corrections, with_corrections
 from market.tariffs.tariff import Tariff
 from wattloom.messages import Message, Text, joined, prefixed, year_and_month
@@ -205,6 +208,7 @@ class _Planner:
             each.meter for each in read_weights(office.town.invoices)
         }  # the run evens them out
         self._provisional = defaultdict[str, list[date]](list)
+        self._doubtful = dict[date, dict[str, list[Text]]]()  # the homes whose prices await a person
 
     async def add_month(self, first: date) -> None:
         """Create one month's invoices.
@@ -269,7 +273,10 @@ class _Planner:
         self, first: date, *, is_lost: bool, in_doubt: Container[str], only: Collection[str] = ()
     ) -> TownMonth:
         office, plan, scope = self._office, self._plan, self._scope
-        if office.town.settings.is_official:
+        town, customers, sent = office.town, self._customers, self._issuer.sent
+        if town.settings.is_official:
+            asked = await asyncio.to_thread(undecided_split, town, office.records, customers, sent, first)
+            self._ask(first, asked)
             return await _split_month(
                 office,
                 self._customers,
@@ -286,10 +293,20 @@ class _Planner:
         )
         routine = scope.homes if first in scope.own_months else scope.old.due.get(first, ())
         late = await asyncio.to_thread(read_late_months, office.town, office.records, first, routine=routine)
-        month = await asyncio.to_thread(
-            with_corrections, office.town, found.month, read_corrections(office.town.path)
-        )
+        corrections = read_corrections(town.path)
+        month = await asyncio.to_thread(with_corrections, town, found.month, corrections)
+        if month.billed or month.by_tariff:
+            require_no_high_prices(
+                town, month.tariff, days_of(first), {it.price.amount for it in corrections}
+            )
+        self._ask(first, await asyncio.to_thread(undecided_days, town, customers, sent, found.month, month))
+        self._doubtful[first] |= with_high_prices(town, customers, month.tariff, first)
         return found._replace(month=dataclasses.replace(month, late=late))
+
+    def _ask(self, first: date, questions: dict[str, list[Text]]) -> None:
+        self._doubtful[first] = questions
+        if questions:
+            self._plan.run.example_months.append(first)
 
     def _note_uneven_accounts(self, found: TownMonth, lost: set[str]) -> None:
         """Remember the homes whose bills are not fully paid on the ledger, and the bills that are void."""
@@ -312,9 +329,9 @@ class _Planner:
         return no_first | others
 
     def _held_homes(self, first: date) -> dict[str, list[Text]]:
-        """Return the homes that are held because of a lost move or an erased home, with the reasons."""
+        """Return the homes that are held for a lost move, an erased home or a price, with the reasons."""
         held = after_restore.before_lost_moves(self._of_lost_homes, self._office.records, first)
-        return held | billed_to_erased(self._office, self._issuer.sent, first)
+        return self._doubtful[first] | held | billed_to_erased(self._office, self._issuer.sent, first)
 
     def _report_month(self, first: date, found: TownMonth, made: MonthOfInvoices, lost: set[str]) -> None:
         office, run = self._office, self._plan.run

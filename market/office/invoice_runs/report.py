@@ -145,6 +145,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
         those files
     open_months : months that later runs must check again, however old they are
     by_hand : months whose closed days an earlier release has left to the clerk
+    example_months : invoiced months with prices like the example's, about which a person must decide
     invoiced_later : the number of homes whose quarter or year is not over
     """
 
@@ -166,6 +167,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     bank_files: list[str] = []
     open_months: list[date] = []
     by_hand: list[date] = []
+    example_months: list[date] = []
     invoiced_later: int = 0
     bank_numbers: list[int] | msgspec.UnsetType = msgspec.UNSET
 

@@ -35,6 +35,7 @@ from market.meter_files.curves.plausibility import OVER_CONNECTION, SPIKE_KW
 from market.meter_files.curves.quality import Quality
 from market.meter_files.splits.points import STEP_S, PointDirection
 from market.office.invoice_runs.months import InvoiceRunContext
+from market.storage.example_decisions import read_example_decisions
 from market.storage.folder import Town
 from market.storage.issuing_limit import fit_own_limit
 from market.storage.own_prices import in_place_of_example, require_own_prices
@@ -295,7 +296,8 @@ def kept_tariff(town: Town, billed: Tariff | None, stated: Tariff, month: date) 
     """Return the tariff by which a month was billed, with the named tariffs that are new in the file."""
     if billed is None:
         return stated
-    billed = in_place_of_example(town, billed, month)
+    if (decision := read_example_decisions(town.path).get(month)) and decision.corrects:
+        billed = in_place_of_example(town, billed, month)
     added = [each for each in stated.tariffs or () if billed.find(each.name) is None]
     if not added:
         return billed

@@ -31,9 +31,10 @@ from chaincode.metering.joint_records import (
 from chaincode.metering.records import PageOfPeriods, Period, PeriodRef, Rule, is_peer_to_peer
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
 from market.local_time import day_start_s
+from market.office.cells import unit_problem
 from market.storage.agenda import moment_s
 from market.storage.folder import Town
-from market.tariffs.unit_slips import is_below_one_cent
+from market.tariffs.unit_slips import is_below_one_cent, lacks_decimal_mark
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 from market.units import WH_PER_KWH
 from network.client import Client, Refused, list_all, whole
@@ -203,7 +204,7 @@ def parse_day(text: str) -> date:
         raise CharterError("give the first day as year, month and day, such as 2027-03-01") from None
 
 
-def parse_price(text: str) -> Decimal | None:
+def parse_price(text: str, currency: str) -> Decimal | None:
     """Return a price such as 6.5 or 6,5 in cents per kWh; None if it is empty. May raise `CharterError`."""
     if not text.strip():
         return None
@@ -215,6 +216,10 @@ def parse_price(text: str) -> Decimal | None:
             "the price %(cents)s is less than one cent per kWh; write it in cents, or confirm it by "
             "writing %(cents)s ct",
             cents=figure(cents, "f"),
+        )
+    if lacks_decimal_mark(cents, currency) and not has_cent_unit(text):
+        raise CharterError(
+            "the price %(cents)s %(problem)s", cents=figure(cents, "f"), problem=unit_problem(cents, "")
         )
     return cents
 

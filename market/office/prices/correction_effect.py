@@ -1,35 +1,24 @@
 """What a corrected price changes on the members' invoices, computed as an invoice run computes them."""
 
 import asyncio
-from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
+from collections import Counter
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from datetime import date
 
 import msgspec
 
-from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.key import BillingError
-from market.billing.customers import Customers
-from market.billing.invoicing.earlier_rounding import rounded_as_invoiced
-from market.billing.invoicing.home_month import HomeMonth
-from market.billing.invoicing.meter_shares import MeterShares
 from market.billing.invoicing.meter_weights import read_weights, weights_in
-from market.billing.invoicing.months import Month, bill_home, days_of
-from market.billing.invoicing.self_billing import self_billed, vat_status
-from market.billing.invoicing.shared_fees import FeeShares, member_days
+from market.billing.invoicing.months import Month, days_of
 from market.endpoint import Endpoint
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.months import InvoiceRunContext, MorePrices, read_month
-from market.office.invoice_runs.split_bills import SplitPricing
+from market.office.invoice_runs.totals import month_totals, priced_split
 from market.office.prices.price_corrections import CorrectionPlan
 from market.storage.folder import Town
 from market.storage.price_corrections import read_corrections, with_corrections
-from market.storage.readings.split_months import OwnValues, SplitMonth, read_split_month
+from market.storage.readings.split_months import read_split_month
 from market.storage.records import Records
-from market.tariffs.tariff import NoPrice, Tariff
-from wattloom.messages import Text
 
 MAX_SPLIT_MONTHS, MAX_DAILY_MONTHS = 600, 150
 """A page waits for the preview, so beyond this many months of all homes it takes an even sample of homes.
@@ -84,9 +73,9 @@ def correction_effect(
             stays = {each.home: customers.homes.get(each.home, each) for each in records.households()}
             values = read_split_month(town, records, first, stays)
             tariffs = (tariff, plan.correction.applied_to(tariff))
-            months = [_priced(town, customers, each, values, sample) for each in tariffs]
-        before.update(_totals(town, months[0], customers, sample))
-        after.update(_totals(town, months[1], customers, sample))
+            months = [priced_split(town, customers, each, values, sample) for each in tariffs]
+        before.update(month_totals(town, months[0], customers, sample))
+        after.update(month_totals(town, months[1], customers, sample))
     changed = [
         HomeEffect(home=home, before_cents=before[home], after_cents=after[home])
         for home in sorted(before)
@@ -109,47 +98,3 @@ async def _read_billed(
     month = found.month
     days = {month.day(each.period.slot_start_s) for each in month.billed}.union(*month.by_tariff.values())
     return replace(month, left_out=set(days_of(first)) - days) if is_running else month
-
-
-def _priced(
-    town: Town, customers: Customers, tariff: Tariff, values: SplitMonth, homes: Collection[str]
-) -> Month:
-    """Return a month of the official split under a tariff."""
-    by_home = defaultdict[str, list[OwnValues]](list)
-    pricing = SplitPricing(town, customers, tariff, values)
-    for value in values.values:
-        by_home[value.home].append(value)
-    figures = dict[str, HomeMonth | list[Text]]()
-    for home in by_home.keys() & homes:
-        with suppress(BillingError, NoPrice):  # an invoice run holds this member back, and says why
-            figures[home] = pricing.price(home, by_home[home])[1]
-    days = {home: {day for each in own for day in each.days} for home, own in by_home.items()}
-    return Month(values.first, tariff, (), by_split=figures, member_days=days)
-
-
-def _totals(town: Town, month: Month, customers: Customers, homes: Collection[str]) -> Mapping[str, int]:
-    """Return the total of each home whose month is complete, with its shares of other meters."""
-    periods = defaultdict[str, list[BilledPeriod]](list)
-    totals = {}
-    for billed in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
-        periods[billed.statement.home].append(billed)
-    shares = FeeShares.of(month, customers.homes, {})
-    meters = MeterShares()
-    days = member_days(month, customers.homes, {}) if month.other_meters else {}
-    for meter in sorted(month.other_meters):
-        found = bill_home(month, meter, customers.homes.get(meter), periods[meter], None)
-        _, weights = month.other_meters[meter]
-        if isinstance(found, HomeMonth) and weights:
-            found = rounded_as_invoiced(town.invoices, min(weights), month.first, found)
-        meters.split(month, meter, found, days, customers.homes.get(meter))
-    for home in (customers.homes.keys() & homes) - month.other_meters.keys():
-        customer = vat_status(customers.homes[home], month.first, None)
-        found = bill_home(month, home, customer, periods[home], None)
-        if isinstance(found, HomeMonth):
-            found = meters.added_to(home, found)
-        if isinstance(found, HomeMonth):
-            found = rounded_as_invoiced(town.invoices, home, month.first, shares.added_to(home, found))
-            found = self_billed(found, customer, customers.utility, month.first)
-        if isinstance(found, HomeMonth):
-            totals[home] = found.invoice.total_cents
-    return totals

@@ -44,7 +44,7 @@ from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.tariffs.marketable import require_marketable
 from market.tariffs.price_lines import FEES, INSIDE, PER_KWH, Price, PriceKey, prices_of, prices_on
 from market.tariffs.tariff import Tariff
-from market.tariffs.unit_slips import is_below_one_cent
+from market.tariffs.unit_slips import is_below_one_cent, lacks_decimal_mark
 from market.typed_numbers import has_cent_unit
 from wattloom.form import read_text
 
@@ -201,7 +201,9 @@ def _read_correction(town: Town, records: Records, cells: Cells, today: date, fi
         is_signed = chosen.key.field == PER_KWH
         price = read_price(cells.get("value", ""), "value", chosen.key, town.mode, is_signed=is_signed)
         is_whole_price = is_signed and chosen.key.spot_factor is None and price.grid_percent is None
-        if is_whole_price and is_below_one_cent(price.amount) and not has_cent_unit(cells["value"]):
+        is_too_high = is_signed and lacks_decimal_mark(price.amount, town.tariff().currency)
+        is_too_low = is_whole_price and is_below_one_cent(price.amount)
+        if (is_too_high or is_too_low) and not has_cent_unit(cells["value"]):
             raise unit_problem(price.amount, "value")
     with noting(problems):
         if (first := read_first_day(cells)) > final:

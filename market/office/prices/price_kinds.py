@@ -6,8 +6,7 @@ from typing import Final, NamedTuple
 
 from market.office.cells import CellProblem
 from market.storage.modes import BillingMode
-from market.tariffs.charges import Discount, Fixed, JoiningFee, MeterFee, Rate, SharedFee
-from market.tariffs.mistakes import HIGHEST_USUAL_CENTS
+from market.tariffs.charges import HIGHEST_CENTS, Discount, Fixed, JoiningFee, MeterFee, Rate, SharedFee
 from market.tariffs.price_lines import INSIDE, PER_KWH, Price, PriceKey
 from market.tariffs.times import Validity
 from market.typed_numbers import CENTS, MONEY, PERCENT, parse_number
@@ -23,7 +22,7 @@ class Limits(NamedTuple):
     units: tuple[str, ...]
 
 
-CENTS_PER_KWH = Limits(HIGHEST_USUAL_CENTS, 4, CENTS)
+CENTS_PER_KWH = Limits(HIGHEST_CENTS, 4, CENTS)
 PERCENTAGE = Limits(100, 2, PERCENT)
 VAT_RATE = Limits(30, 3, PERCENT)
 FEE: Final = Limits(1_000, 4, MONEY)

@@ -14,6 +14,7 @@ from market.portal.office.readings import import_upload
 from market.portal.office.uploads import LARGEST_MB, Upload, safe_name
 from market.storage.readings.answers import UploadAnswers
 from market.storage.readings.file_import import ImportedFile, held_warning
+from market.storage.readings.replacing import ClerksWord
 
 bp = Blueprint("meter_files", __name__)
 
@@ -22,6 +23,10 @@ class MeterFileQuery(UploadAnswers, frozen=True, kw_only=True, forbid_unknown_fi
     """The query of an upload."""
 
     name: Annotated[str, Meta(min_length=1, max_length=200, description="The file's name, such as may.csv.")]
+    replace: Annotated[
+        bool,
+        Meta(description="Whether a file that was imported before replaces the readings of later files."),
+    ] = False
 
 
 class MeterFileResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,7 +65,9 @@ def upload_meter_file(query: MeterFileQuery, body: bytes) -> Response:
     The status is 422 if no reading was imported. With 200, `left_out` may still name parts of the file.
     """
     answers = msgspec.convert(query.given, UploadAnswers)
-    taken = import_upload(Upload(safe_name(query.name), body), answers)
+    taken = import_upload(
+        Upload(safe_name(query.name), body), answers, ClerksWord(replaces_later=query.replace)
+    )
     if not taken.is_taken:
         raise ApiError(
             HTTPStatus.UNPROCESSABLE_ENTITY, "No reading of this file was imported.", _reasons(taken)

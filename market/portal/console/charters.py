@@ -88,7 +88,7 @@ def _propose(utility: Client) -> ResponseReturnValue:
         name=form.get("name", "").strip(),
         partners=re.findall(r"[^\s,;]+", form.get("partners", "")),
         first_day=office.parse_day(form.get("first_day", "")),
-        energy_cents_per_kwh=office.parse_price(form.get("energy_price", "")),
+        energy_cents_per_kwh=office.parse_price(form.get("energy_price", ""), the_portal().tariff.currency),
         most_kw=office.parse_limits(form.get("most_kw", "").split()),
     )
     if form.get("previewed") == charter.charter_id:

@@ -127,7 +127,14 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
             }
         case "user" | "link":  # a name, and its role in brackets
             words = {f"({each})": f"({role_name(each)})" for each in Role}
-        case "owes_vat" | "agent_orders" | "taken_back" | "joining_fee_paid" | "payouts_in_chf":
+        case (
+            "owes_vat"
+            | "agent_orders"
+            | "taken_back"
+            | "joining_fee_paid"
+            | "payouts_in_chf"
+            | "corrects_example"
+        ):
             words = {
                 "yes": gettext("yes"),
                 "no": gettext("no"),

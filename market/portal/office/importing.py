@@ -9,6 +9,7 @@ from flask.typing import ResponseReturnValue
 from markupsafe import Markup
 
 from market.meter_files.reader_process import ReaderAway
+from market.meter_files.tables.code_pages import CODE_PAGES, UnclearEncoding
 from market.meter_files.tables.table import DataError
 from market.office.cells import CellProblem
 from market.office.customers.home_table import HEADINGS, MAX_ROWS, HomeTable, read_home_table
@@ -16,6 +17,7 @@ from market.office.homes.importing import ImportResult, Remark, export_homes, im
 from market.office.homes.roster import METERS
 from market.office.today import market_now_s
 from market.portal.answers import PageResponse, download, show
+from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language, translated
@@ -50,9 +52,17 @@ def form() -> PageResponse[ImportPage]:
 def upload() -> ResponseReturnValue:
     """Preview a file's changes, or apply them if the request has the digest of that preview."""
     sent = uploaded()
+    encoding = request.form.get("encoding", "")
+    if encoding and encoding not in CODE_PAGES:
+        raise ConsoleError(gettext("Choose one of the answers."))
     try:
         with sent.as_file() as file:
-            table = read_home_table(file, by_point=the_portal().town.mode.has_metering_points)
+            table = read_home_table(
+                file, by_point=the_portal().town.mode.has_metering_points, encoding=encoding
+            )
+    except UnclearEncoding as question:
+        offers = [(name, translated(CODE_PAGES[name]), names) for name, names in question.names.items()]
+        return render_template("import.html", figures=ImportPage(), upload=sent, offers=offers), 422
     except (CellProblem, DataError) as fault:
         why = translated(fault.message) if isinstance(fault, CellProblem) else _unreadable(fault)
         return render_template("import.html", figures=ImportPage(), problem=f"{sent.name}: {why}"), 422
@@ -248,6 +258,7 @@ def column_name(column: str) -> str:
         "earlier_prices": gettext("Earlier prices of the community's own energy"),
         "inside_percent": gettext("Price of the community's own energy") + ", %",
         "corrected_price": gettext("Corrected price"),
+        "corrects_example": gettext("Invoices at the example's prices are corrected"),
         "rounds": gettext("Rounds of the sharing key"),
         "sharing_part": gettext("Fixed part in the sharing key"),
         "programme": gettext("Programme"),

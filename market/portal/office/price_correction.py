@@ -9,7 +9,9 @@ from flask.typing import ResponseReturnValue
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.corrected_prices import PriceCorrection
 from market.office.cells import BadCells
+from market.office.invoice_runs.report import RunReport
 from market.office.prices.correction_effect import correction_effect
+from market.office.prices.example_prices import decide
 from market.office.prices.price_corrections import (
     BilledPrice,
     billed_prices,
@@ -18,9 +20,13 @@ from market.office.prices.price_corrections import (
     save_correction,
 )
 from market.portal.answers import PageResponse, show
+from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
+from market.portal.language import gettext, translated
 from market.portal.office.approvals import approval_desk
 from market.portal.office.price_words import faults_of
+from market.portal.people.access import may_open
+from market.storage.example_decisions import read_example_decisions
 from market.storage.price_corrections import read_corrections
 from market.tariffs.errors import TariffError
 
@@ -46,6 +52,28 @@ class CorrectionPage(msgspec.Struct, frozen=True, kw_only=True):
 def form() -> PageResponse[CorrectionPage]:
     """Show the prices that have been billed, and their corrections."""
     return show("price_correction.html", _page(), cells={}, faults={})
+
+
+@bp.post("/office/prices/example")
+def decide_example() -> ResponseReturnValue:
+    """Keep or correct the invoices of a `month` whose prices look like the example's."""
+    portal = the_portal()
+    month = day_of_text(request.form.get("month", ""))
+    answer = request.form.get("corrects")
+    if month is None or answer not in ("yes", "no"):
+        raise ConsoleError(gettext("Choose one of the answers."))
+    try:
+        decide(
+            portal.town,
+            portal.records,
+            month.replace(day=1),
+            corrects=answer == "yes",
+            today=portal.today(),
+            by=the_author(),
+        )
+    except (TariffError, BillingError) as error:
+        raise ConsoleError(translated(error), 409) from error
+    return redirect(url_for("office.invoices.show" if may_open("office.invoices.show") else ".show"), 303)
 
 
 @bp.post("/office/prices/correction")
@@ -74,6 +102,13 @@ def correct() -> ResponseReturnValue:
     return render_template(
         "price_correction.html", **words, plan=plan, effect=effect
     ), 200 if digest is None else 409
+
+
+@bp.app_template_global()
+def undecided_months(run: RunReport) -> list[date]:
+    """Return the months of a run that still wait for a decision about prices like the example's."""
+    decided = read_example_decisions(the_portal().town.path) if run.example_months else {}
+    return [month for month in run.example_months if month not in decided]
 
 
 def _page() -> CorrectionPage:

@@ -8,11 +8,13 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office.changes.change_log import log_action, log_readings, log_upload
+from market.office.today import market_now_s
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import Portal, the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.split import import_split
+from market.portal.office.split_upload import clerks_word
 from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
 from market.storage.readings.answers import UploadAnswers
@@ -21,6 +23,7 @@ from market.storage.readings.held import unread_files
 from market.storage.readings.inbox import dismiss_note, file_notes, hand_in
 from market.storage.readings.notes import MAX_MESSAGES
 from market.storage.readings.provisional import ProvisionalDays, provisional_days
+from market.storage.readings.replacing import ClerksWord, digest_of
 from market.storage.readings.silent_meters import SilentMeter, silent_meters
 from market.storage.records.change_log import ChangeSubject
 from wattloom.messages import Message
@@ -69,7 +72,7 @@ def take() -> ResponseReturnValue:
     if the_portal().town.settings.is_official:
         return import_split()
     upload = uploaded()
-    taken = import_upload(upload, _answers())
+    taken = import_upload(upload, _answers(), clerks_word())
     said = [*taken.left_out, *taken.warnings][:MAX_MESSAGES]
     figures, messages = _figures()
     page = render_template(
@@ -82,7 +85,10 @@ def take() -> ResponseReturnValue:
         said=said,
         changed_days=[the_portal().local(start_s).date() for start_s in sorted(taken.days)],
     )
-    return page, 200 if taken.is_taken else 422
+    return page, 200 if taken.is_taken or taken.to_confirm else 422
+
+
+bp.add_app_template_global(digest_of, "digest_of_changes")
 
 
 def _answers() -> UploadAnswers:
@@ -130,12 +136,22 @@ def answer_name(field: str, value: str) -> str:
     return gettext("The times are local times of %(zone)s", zone=value)
 
 
-def import_upload(upload: Upload, answers: UploadAnswers) -> ImportedFile:
+def import_upload(upload: Upload, answers: UploadAnswers, word: ClerksWord) -> ImportedFile:
     """Import a meter file, and log that the request's author has handed it in."""
     portal = the_portal()
     announce = partial(log_upload, portal.records, the_author(), len(upload.data))
-    taken = hand_in(portal.town, portal.records, upload.name, upload.data, answers=answers, announce=announce)
-    if taken.understood or taken.unknown_meters:  # it was read, or is kept
+    clock_s = market_now_s(portal.town, portal.records)
+    taken = hand_in(
+        portal.town,
+        portal.records,
+        upload.name,
+        upload.data,
+        answers=answers,
+        word=word,
+        clock_s=clock_s,
+        announce=announce,
+    )
+    if (taken.understood or taken.unknown_meters) and not taken.to_confirm:  # it was read, or is kept
         log_readings(
             portal.records, the_author(), upload.name, taken.homes, len(taken.days), answers.given.values()
         )

@@ -44,7 +44,7 @@ def import_split() -> ResponseReturnValue:
     if (upload := take_upload()) is None:
         return redirect(url_for("office.split.show"), 303)
     page = render_template("split.html", figures=_figures(upload), largest_mb=LARGEST_SPLIT_MB)
-    return page, {"imported": 200, "refused": 422}.get(upload.state, 503)
+    return page, {"imported": 200, "unconfirmed": 200, "refused": 422}.get(upload.state, 503)
 
 
 def _figures(upload: SplitUpload | None) -> SplitPage:

@@ -8,6 +8,7 @@ import os
 import tempfile
 import threading
 import time
+from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import partial
 from typing import IO, Final, Literal
@@ -20,6 +21,7 @@ from werkzeug.formparser import parse_form_data
 
 from identity import files
 from market.office.changes.change_log import log_readings, log_upload
+from market.office.homes.tariff_changes import first_uninvoiced_day
 from market.office.invoice_runs.process import LOCK_TRIES
 from market.office.invoice_runs.progress import lock_job
 from market.portal.console.words import ConsoleError
@@ -28,6 +30,7 @@ from market.portal.language import gettext, translated
 from market.portal.office.uploads import LARGEST_MB, safe_name, too_large
 from market.storage.folder import Town
 from market.storage.readings.inbox import hand_in
+from market.storage.readings.replacing import ClerksWord, InvoicedChange
 from market.storage.records.change_log import ChangeAuthor
 from wattloom import DAY_S
 from wattloom.health import is_foreseen, reason_of
@@ -49,11 +52,24 @@ class SplitUpload(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     name: str
-    state: Literal["reading", "imported", "refused", "interrupted"] = "reading"
+    state: Literal["reading", "imported", "refused", "interrupted", "unconfirmed"] = "reading"
     homes: int = 0
     days: int = 0
     sentences: list[str] = []
     messages: list[Message] = []
+    is_outdated: bool = False
+    to_confirm: Sequence[InvoicedChange] = ()
+    replaces_later: bool = False
+
+
+def clerks_word() -> ClerksWord:
+    """Return what the address of an upload confirms. The console asks before it changes an invoiced month."""
+    portal = the_portal()
+    return ClerksWord(
+        replaces_later=bool(request.args.get("replace")),
+        asks_before=first_uninvoiced_day(portal.town, portal.records),
+        confirmed=request.args.get("confirmed", ""),
+    )
 
 
 def take_upload() -> SplitUpload | None:
@@ -74,7 +90,7 @@ def take_upload() -> SplitUpload | None:
             raise ConsoleError(gettext("Another file is being read. Wait until it is imported."), 409)
         held.enter_context(lock)
         _save(portal.town, SplitUpload(name=name))
-        work = (portal, author, name, content, size_bytes, held.pop_all())
+        work = (portal, author, name, content, size_bytes, clerks_word(), held.pop_all())
     if size_bytes <= LARGEST_MB << 20:
         return _read(*work)
     threading.Thread(target=_read, args=work, daemon=True).start()
@@ -112,18 +128,27 @@ def _received(town: Town, held: ExitStack) -> tuple[str, IO[bytes]]:
 
 
 def _read(
-    portal: Portal, by: ChangeAuthor, name: str, content: IO[bytes], size_bytes: int, held: ExitStack
+    portal: Portal,
+    by: ChangeAuthor,
+    name: str,
+    content: IO[bytes],
+    size_bytes: int,
+    word: ClerksWord,
+    held: ExitStack,
 ) -> SplitUpload:
     with held:
         try:
             announce = partial(log_upload, portal.records, by, size_bytes, name)
-            taken = hand_in(portal.town, portal.records, name, content, announce=announce)
+            taken = hand_in(portal.town, portal.records, name, content, word=word, announce=announce)
             if taken.is_taken:
                 log_readings(portal.records, by, name, taken.homes, len(taken.days))
             texts = [*taken.left_out, *taken.warnings][:MAX_SENTENCES]
             ended = SplitUpload(
                 name=name,
-                state="imported" if taken.is_taken else "refused",
+                state="imported" if taken.is_taken else "unconfirmed" if taken.to_confirm else "refused",
+                is_outdated=taken.is_outdated,
+                to_confirm=taken.to_confirm,
+                replaces_later=word.replaces_later,
                 homes=len(taken.homes),
                 days=len(taken.days),
             )

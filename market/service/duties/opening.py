@@ -8,9 +8,10 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
+from chaincode.accounts.currencies import Currencies, StateCurrency
 from chaincode.accounts.records import Account, Party
 from chaincode.api import Forbidden, Int64Array
-from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER
+from chaincode.api.versions import CURRENCIES_STATED, MEMBERS_LEAVE_IN_ORDER
 from chaincode.auction.messages import SetTariff
 from chaincode.governance.leaving import Departure
 from chaincode.governance.records import MarketRules
@@ -107,6 +108,7 @@ async def open_days(market: Market) -> list[Message]:
                 Message("the change to %(tariff)s stays: %(reason)s", tariff=stated.name, reason=error)
             )
     market.lacks_days = True
+    await _state_currency(market, (stated or market.tariff).currency, rules_version)
     rules = await read_rules(market.utility)
     if await open_books(market, rules):
         await _price_open_days(market)
@@ -143,6 +145,15 @@ async def _follow_last_day(market: Market, rules_version: int) -> None:
         own = OrganisationId(organisation=market.settings.organisation)
         departure = await market.utility.evaluate("governance:read_departure", own, Departure)
         note_last_day(market.town, last_day_of(departure))
+
+
+async def _state_currency(market: Market, currency: str, rules_version: int) -> None:
+    """State the market's currency, before it opens a day on which its homes can trade."""
+    if rules_version < CURRENCIES_STATED:
+        return
+    known = await market.utility.evaluate("accounts:read_currencies", None, Currencies)
+    if known.by_organisation.get(market.settings.organisation) != currency:
+        await market.utility.submit("accounts:state_currency", StateCurrency(currency=currency))
 
 
 def _days_to_open(market: Market, rules: MarketRules) -> list[date]:

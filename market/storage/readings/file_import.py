@@ -2,10 +2,10 @@
 
 import shlex
 import time
-from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import date
 from functools import partial
 from pathlib import Path
@@ -16,19 +16,21 @@ import numpy as np
 from identity import files
 from market.households.household import Household
 from market.households.readings import Reading, Source
-from market.local_time import Ints, named_days
+from market.local_time import Ints, local_time, named_days
 from market.meter_files.curves.coverage import missing_intervals
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.series import MAX_BRIDGED_S
 from market.meter_files.findings import needs_layout
+from market.meter_files.future import until_now
 from market.meter_files.meter_days import MeterDay, days_of, read_days
 from market.meter_files.meter_file import NO_REGISTERS, MeteredHome, MeterFile
 from market.meter_files.meter_ids import ByMeter
 from market.meter_files.reader_process import ReaderAway, read_apart
+from market.meter_files.repeats import values_digest
 from market.meter_files.splits.deliveries import require_past
 from market.meter_files.tables.table import DataError, Unclear
 from market.storage.folder import SETTINGS, Town
-from market.storage.late_marking import importing
+from market.storage.late_marking import importing, trying
 from market.storage.periods import (
     CORRECTION,
     METERS,
@@ -48,13 +50,31 @@ from market.storage.readings.directions import (
 from market.storage.readings.held import note_unread
 from market.storage.readings.long_intervals import keep_spread
 from market.storage.readings.messages import KeptMessages, keep_messages
+from market.storage.readings.replacing import (
+    NO_WORD,
+    Arrival,
+    ClerksWord,
+    InvoicedChange,
+    changes_to_confirm,
+    outdated_warning,
+)
 from market.storage.readings.split_import import UnknownMeters, passed_over_warning, take_split_file
 from market.storage.records import Records
-from market.storage.records.changes import Owner
+from market.storage.records.changes import DayRows, Difference, Owner, Transaction
 from market.tariffs.errors import TariffError
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
-from wattloom.messages import SEPARATOR, Message, Remedy, Text, join_messages, joined, message_of, prefixed
+from wattloom.messages import (
+    SEPARATOR,
+    Message,
+    Remedy,
+    Text,
+    day_and_time,
+    join_messages,
+    joined,
+    message_of,
+    prefixed,
+)
 from wattloom.processes import check_stop
 
 LAYOUTS: Final = "layouts"
@@ -98,6 +118,8 @@ class ImportedFile:
     held : the homes that have readings of its days which wait for a clerk, because they are too high
     question : the first thing that is left open, if the sender can answer it
     answers : what the sender has said about the file
+    is_outdated : whether it was imported before, and has left a later file's readings as they are
+    to_confirm : what it would change in invoiced months; if there is anything, nothing was stored
     """
 
     understood: str
@@ -116,6 +138,8 @@ class ImportedFile:
     partial_days: set[int] = field(default_factory=set)
     question: UploadQuestion | None = None
     answers: UploadAnswers = NO_ANSWERS
+    is_outdated: bool = False
+    to_confirm: Sequence[InvoicedChange] = ()
 
     @property
     def is_taken(self) -> bool:
@@ -168,9 +192,12 @@ def take_file(
     layouts: Sequence[Path] = (),
     answers: UploadAnswers = NO_ANSWERS,
     replaces: bool = True,
+    word: ClerksWord = NO_WORD,
     clock_s: int = 0,
 ) -> ImportedFile:
     """Import a meter file; its readings replace stored ones of the same or a lower quality.
+
+    A file that was imported before leaves the readings of later files as they are, unless `word` says so.
 
     Parameters
     ----------
@@ -189,26 +216,30 @@ def take_file(
         remedy = Message("only the grid operator's files count")
         raise DataError(file=file, problem=Message("is a member's own"), remedy=remedy)
     if town.settings.is_official:
-        return _take_split(town, records, file)
+        return _take_split(town, records, file, word)
     read = _read_file(town, records, file, layouts, answers, uploaded_by)
     imported = ImportedFile(read.found.understood, layout=read.found.findings.layout)
-    wanted_s, imported.left_out = _wanted_days(town, file, read.days, _market_s(town, records, clock_s))
+    now_s = _market_s(town, records, clock_s)
+    wanted_s, imported.left_out = _wanted_days(town, file, read.days, now_s)
     _require_created_in_past(read)
     imported.warnings = _warnings(town, read)
+    arrival = None
+    if not uploaded_by and (series := [each for meter in read.found.homes for each in meter.series]):
+        span_s = range(min(each.start_s for each in series), max(each.end_s for each in series))
+        arrival = Arrival(town, records, file, values_digest(read.found.homes), span_s, word)
+    is_outdated = arrival is not None and arrival.outdated_since_s is not None
+    read = _without_future(town, read, now_s, imported)
     by_day = _match_meters(town, read, wanted_s, imported)
+    store = partial(_store, town, read, by_day, wanted_s, replaces=replaces, is_outdated=is_outdated)
+    if to_confirm := _invoiced_changes(town, records, read, store, word):
+        return ImportedFile(imported.understood, to_confirm=to_confirm)
+    if arrival and replaces:
+        arrival.record()
     _report_unused_meters(town, read, imported)
     imported.partial_days = _partial_days(read, wanted_s)
-    imported.homes, imported.days, halves = _keep(
-        town,
-        records,
-        by_day,
-        _one_way_meters(read),
-        _one_way_tables(read),
-        imported.late_days,
-        uploaded_by=uploaded_by,
-        replaces=replaces,
-    )
-    _store_messages(town, records, read, wanted_s, imported)
+    with importing(town, records, imported.late_days) as transaction:
+        halves = store(transaction, imported)
+    replaces = replaces and not is_outdated
     if not uploaded_by:
         _hold_unread(town, records, read)
         _hold_long_intervals(town, records, read, wanted_s, replaces=replaces)
@@ -220,6 +251,49 @@ def take_file(
     with suppress(TariffError):  # readings may come before the tariff, whose faults the checks report
         _report_netting(town, read, imported)
     return imported
+
+
+def _without_future(town: Town, read: _ReadFile, now_s: int, imported: ImportedFile) -> _ReadFile:
+    """Leave out today's readings of the slots that have not ended yet, and say so."""
+    slots = town.settings.slots_of(town.settings.calendar.day(now_s))
+    first_s, days, messages = until_now(read.days, read.found.messages, slots, now_s, ours=read.by_meter)
+    if first_s is None:
+        return read
+    problem = Message(
+        "its readings from %(time)s on are left out, because these hours have not come yet",
+        time=day_and_time(local_time(first_s, town.settings.zone)),
+    )
+    imported.left_out.append(prefixed(read.path, problem))
+    return replace(read, days=days, found=replace(read.found, messages=messages))
+
+
+def _invoiced_changes(
+    town: Town,
+    records: Records,
+    read: _ReadFile,
+    store: Callable[[Transaction, ImportedFile], object],
+    word: ClerksWord,
+) -> list[InvoicedChange]:
+    """Try an import, and return what it would change in invoiced months, if a clerk must confirm that."""
+    day_of = town.settings.calendar.day
+    if word.asks_before is None or read.span_s is None or day_of(read.span_s.start) >= word.asks_before:
+        return []
+    differences = list[Difference]()
+    with trying(records, differences) as transaction:
+        store(transaction, ImportedFile(""))
+    energy_wh = defaultdict[tuple[str, date], Ints](lambda: np.zeros(4, np.int64))
+    for each in differences:
+        month = day_of(each.day_start_s).replace(day=1)
+        energy_wh[each.home, month] += [*_registers_wh(each.before), *_registers_wh(each.after)]
+    return changes_to_confirm(town, {key: each.tolist() for key, each in energy_wh.items()}, word)
+
+
+def _registers_wh(reading: Reading | None) -> tuple[int, int]:
+    if reading is None:
+        return 0, 0
+    two_way_wh = sum(reading.two_way_or_zero_wh)
+    drawn_wh = sum(max(each, 0) for each in reading.net_wh)
+    return drawn_wh + two_way_wh, drawn_wh - sum(reading.net_wh) + two_way_wh
 
 
 def _read_file(
@@ -398,7 +472,13 @@ def _one_way_tables(read: _ReadFile) -> dict[str, Direction]:
 
 
 def _store_messages(
-    town: Town, records: Records, read: _ReadFile, wanted_s: range, imported: ImportedFile
+    town: Town,
+    transaction: Transaction,
+    read: _ReadFile,
+    wanted_s: range,
+    imported: ImportedFile,
+    *,
+    is_outdated: bool,
 ) -> None:
     """Store the file's dated messages, and warn of values that they do not replace."""
     messages = read.found.messages
@@ -406,15 +486,22 @@ def _store_messages(
     dated = [meter for meter in messages if read.is_dated(meter) and isinstance(read.days.get(meter), list)]
     if not dated:
         return
-    with importing(town, records, imported.late_days) as transaction:
-        by_meter = homes_by_meter(transaction.households().values())
-        for meter in filter(by_meter.__contains__, dated):
-            stored = by_meter.spelling(meter)
-            calendar = town.settings.calendar
-            keep_messages(transaction, calendar, stored, by_meter[meter], messages[meter], kept, wanted_s)
+    by_meter = homes_by_meter(transaction.households().values())
+    for meter in filter(by_meter.__contains__, dated):
+        own = messages[meter]
+        if is_outdated:  # a later message of the same date stays
+            own = [each._replace(created_s=max(each.created_s - 1, 0)) for each in own]
+        keep_messages(
+            transaction,
+            town.settings.calendar,
+            by_meter.spelling(meter),
+            by_meter[meter],
+            own,
+            kept,
+            wanted_s,
+        )
     imported.homes |= kept.homes
     imported.two_way_wh += kept.two_way_wh
-    imported.days |= transaction.changed_days
     if named := _named(sorted(kept.passed_over)):
         imported.warnings.append(passed_over_warning(read.path, named))
     if named := _named(sorted(kept.waiting)):
@@ -544,10 +631,19 @@ def _report_late_days(file: Path, imported: ImportedFile) -> None:
         imported.warnings.append(prefixed(file, problem))
 
 
-def _take_split(town: Town, records: Records, file: Path) -> ImportedFile:
-    found = take_split_file(town, records, file, now_s=int(time.time()))
+def _take_split(town: Town, records: Records, file: Path, word: ClerksWord) -> ImportedFile:
+    found = take_split_file(town, records, file, now_s=int(time.time()), word=word)
     understood = f"{found.layout}, {found.points} metering points"
-    return ImportedFile(understood, found.homes, found.days, warnings=found.warnings, is_split=True)
+    if found.to_confirm:
+        return ImportedFile(understood, to_confirm=found.to_confirm)
+    return ImportedFile(
+        understood,
+        found.homes,
+        found.days,
+        warnings=found.warnings,
+        is_split=True,
+        is_outdated=found.is_outdated,
+    )
 
 
 def _market_s(town: Town, records: Records, clock_s: int) -> int:
@@ -622,70 +718,103 @@ def _erases(known: Reading | None, reading: Reading, sign: int) -> bool:
     )
 
 
-def _keep(
+def _store(
     town: Town,
-    records: Records,
+    read: _ReadFile,
     by_day: Mapping[int, Mapping[str, Reading]],
+    wanted_s: range,
+    transaction: Transaction,
+    imported: ImportedFile,
+    *,
+    replaces: bool,
+    is_outdated: bool,
+) -> set[str]:
+    """Store a file's readings, given by day and meter ID, and its messages; return the meters left out."""
+    halves = set[str]()
+    passed_over = set[str]()
+    calendar = town.settings.calendar
+    # A move may have been entered while the file was read.
+    households = transaction.households()
+    by_meter = homes_by_meter(each for each in households.values() if read.uploaded_by in ("", each.home))
+    keep_day = partial(
+        _keep_day, by_meter, _one_way_meters(read), _one_way_tables(read), is_homes_own=bool(read.uploaded_by)
+    )
+    for start_s, meters in by_day.items():
+        check_stop()
+        homes = list({each.home: each for meter in meters for each in by_meter.get(meter, ())})
+        day = calendar.day(start_s)
+        slots = calendar.slots_of(day)
+        with transaction.day(start_s, homes, METERS) as rows:
+            replaced = dict(rows)
+            found, lacking = keep_day(rows, meters, day, slots, replaces=replaces and not is_outdated)
+            if replaces and is_outdated:
+                keep_day(replaced, meters, day, slots, replaces=True)
+                passed_over |= {
+                    it.home for it in replaced if not it.is_aside and replaced[it] != rows.get(it)
+                }
+        imported.homes |= found
+        halves |= lacking
+    _store_messages(town, transaction, read, wanted_s, imported, is_outdated=is_outdated)
+    imported.days = transaction.changed_days
+    if passed_over:
+        imported.is_outdated = True
+        named = _named(sorted(households[home].meter for home in passed_over))
+        imported.warnings.append(outdated_warning(town, read.path, named))
+    return halves
+
+
+def _keep_day(
+    by_meter: ByMeter[list[Household]],
     one_way: Mapping[str, int],
     one_way_tables: Mapping[str, Direction],
-    late_days: dict[str, set[date]],
+    rows: DayRows,
+    meters: Mapping[str, Reading],
+    day: date,
+    slots: range,
     *,
-    uploaded_by: str,
+    is_homes_own: bool,
     replaces: bool,
-) -> tuple[set[str], set[int], set[str]]:
-    """Store readings, given by day and meter ID; return their homes, changed days, and meters left out.
+) -> tuple[set[str], set[str]]:
+    """Put a day's readings, given by meter ID, into its rows; return their homes, and the meters left out.
 
     `one_way` has the sign of each meter that may lack its other direction. A reading replaces both, so
     such a meter is left out of a day on which the other direction shows. The meters of `one_way_tables` are
     joined with that direction instead, if they can be.
     """
     found = set[str]()
-    halves = set[str]()
-    calendar = town.settings.calendar
-    with importing(town, records, late_days) as transaction:
-        # A move may have been entered while the file was read.
-        by_meter = homes_by_meter(
-            each for each in transaction.households().values() if uploaded_by in ("", each.home)
-        )
-        for start_s, meters in by_day.items():
-            check_stop()
-            homes = {each.home: each for meter in meters for each in by_meter.get(meter, ())}
-            day = calendar.day(start_s)
-            with transaction.day(start_s, list(homes), METERS) as rows:
-                slots = calendar.slots_of(day)
-                lacking = {
-                    meter
-                    for meter in meters.keys() & one_way.keys()
-                    for each in by_meter.get(meter, ())
-                    for period in each.meters_between(slots.start, slots.stop)
-                    if period.meter == meter
-                    and not period.feed_in
-                    and _erases(rows.get(Owner(Source.METER, each.home)), meters[meter], one_way[meter])
-                }
-                whole = {
-                    meter: reading
-                    for meter, reading in meters.items()
-                    if meter not in lacking and day >= first_stored_day(by_meter.get(meter, ()))
-                }
-                for meter in whole.keys() & one_way_tables.keys():
-                    sign, can_join = one_way_tables[meter]
-                    own_homes = by_meter.get(meter, ())
-                    stored = stored_other_direction(rows, meter, own_homes, day, slots, whole[meter], sign)
-                    if stored is None:
-                        continue
-                    reading = whole.pop(meter)
-                    if not can_join:
-                        lacking.add(meter)
-                        continue
-                    both = {meter: with_other_direction(stored, reading, sign)}
-                    # An old file undoes no correction if it adds a direction that the day lacks.
-                    adds = replaces or not has_direction(stored, sign)
-                    found |= keep_readings(rows, both, own_homes, day, slots, replaces=adds)
-                halves |= lacking
-                found |= keep_readings(
-                    rows, whole, homes.values(), day, slots, is_homes_own=bool(uploaded_by), replaces=replaces
-                )
-    return found, transaction.changed_days, halves
+    lacking = {
+        meter
+        for meter in meters.keys() & one_way.keys()
+        for each in by_meter.get(meter, ())
+        for period in each.meters_between(slots.start, slots.stop)
+        if period.meter == meter
+        and not period.feed_in
+        and _erases(rows.get(Owner(Source.METER, each.home)), meters[meter], one_way[meter])
+    }
+    whole = {
+        meter: reading
+        for meter, reading in meters.items()
+        if meter not in lacking and day >= first_stored_day(by_meter.get(meter, ()))
+    }
+    for meter in whole.keys() & one_way_tables.keys():
+        sign, can_join = one_way_tables[meter]
+        own_homes = by_meter.get(meter, ())
+        stored = stored_other_direction(rows, meter, own_homes, day, slots, whole[meter], sign)
+        if stored is None:
+            continue
+        reading = whole.pop(meter)
+        if not can_join:
+            lacking.add(meter)
+            continue
+        both = {meter: with_other_direction(stored, reading, sign)}
+        # An old file undoes no correction if it adds a direction that the day lacks.
+        adds = replaces or not has_direction(stored, sign)
+        found |= keep_readings(rows, both, own_homes, day, slots, replaces=adds)
+    homes = {each.home: each for meter in meters for each in by_meter.get(meter, ())}
+    found |= keep_readings(
+        rows, whole, homes.values(), day, slots, is_homes_own=is_homes_own, replaces=replaces
+    )
+    return found, lacking
 
 
 def _named(meters: Sequence[str]) -> str:

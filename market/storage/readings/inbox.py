@@ -38,6 +38,8 @@ from market.storage.readings.notes import (
     save_note,
     with_file_name,
 )
+from market.storage.readings.replacing import DONE as DONE
+from market.storage.readings.replacing import NO_WORD, ClerksWord
 from market.storage.readings.split_import import UnknownMeters
 from market.storage.records import Records
 from market.storage.records.certified_meters import FindingKind
@@ -46,8 +48,6 @@ from wattloom.file_locks import locked
 from wattloom.logs import log
 from wattloom.messages import Message, message_of, prefixed, system_reason
 from wattloom.processes import check_stop
-
-DONE: Final = "done"
 
 HOMES: Final = "homes"
 """The inbox's subfolder with one folder for each home that uploads its own files."""
@@ -219,6 +219,8 @@ def hand_in(
     content: bytes | IO[bytes],
     *,
     answers: UploadAnswers = NO_ANSWERS,
+    word: ClerksWord = NO_WORD,
+    clock_s: int = 0,
     announce: Callable[[], None] = lambda: None,
 ) -> ImportedFile:
     """Import an uploaded meter file at once; keep a refused file only if `take_again` may import it.
@@ -235,7 +237,9 @@ def hand_in(
         else:
             _copy(content, file)
         try:
-            imported = _take_waiting(town, records, file, answers=answers, keeps_faulty=False)
+            imported = _take_waiting(
+                town, records, file, answers=answers, word=word, keeps_faulty=False, clock_s=clock_s
+            )
         except ReaderAway as away:
             file.unlink()
             return ImportedFile("", left_out=[prefixed(_plain(name), away)])
@@ -328,6 +332,7 @@ def _take_waiting(
     file: Path,
     *,
     answers: UploadAnswers = NO_ANSWERS,
+    word: ClerksWord = NO_WORD,
     is_old: bool = False,
     keeps_faulty: bool = True,
     clock_s: int = 0,
@@ -348,6 +353,7 @@ def _take_waiting(
             uploaded_by=uploaded_by,
             answers=answers,
             replaces=not is_old,
+            word=word,
             clock_s=clock_s,
         )
         is_unread = False

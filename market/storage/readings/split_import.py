@@ -6,8 +6,10 @@ belong to no member are stored too, so that members can be imported later. SDAT 
 series each, can arrive in any order.
 """
 
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from datetime import date
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -18,10 +20,11 @@ from numpy.typing import NDArray
 from market.billing.invoicing.months import months_later
 from market.local_time import Ints, SlotCalendar
 from market.meter_files.curves.quality import Quality
+from market.meter_files.future import CLOCK_LEEWAY_S
 from market.meter_files.reader_process import read_apart
 from market.meter_files.splits.deliveries import require_past
 from market.meter_files.splits.messages import SDAT
-from market.meter_files.splits.points import STEP_S, PointCurves, SeriesKind, SplitFile
+from market.meter_files.splits.points import STEP_S, PointCurves, PointDirection, SeriesKind, SplitFile
 from market.meter_files.splits.reading import read_split_file
 from market.meter_files.tables.table import DataError
 from market.storage.folder import Town
@@ -31,9 +34,17 @@ from market.storage.readings.communities import (
     DeliveredMonth,
     check_communities,
 )
+from market.storage.readings.replacing import (
+    NO_WORD,
+    Arrival,
+    ClerksWord,
+    InvoicedChange,
+    changes_to_confirm,
+    outdated_warning,
+)
 from market.storage.readings.split_months import month_slots, some_points
 from market.storage.records import Records
-from market.storage.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
+from market.storage.records.points import UNKNOWN_MILLI_WH, MeteringPoint, PointKey, PointValues
 from wattloom.messages import Message, Remedy, Text, figure, prefixed
 from wattloom.processes import check_stop
 
@@ -64,10 +75,14 @@ class ImportedSplit:
     days: set[int] = field(default_factory=set)
     warnings: list[Text] = field(default_factory=list)
     passed_over: set[str] = field(default_factory=set)
+    is_outdated: bool = False
+    to_confirm: Sequence[InvoicedChange] = ()
 
 
-def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> ImportedSplit:
-    """Import a file, whole or not at all.
+def take_split_file(
+    town: Town, records: Records, file: Path, *, now_s: int, word: ClerksWord = NO_WORD
+) -> ImportedSplit:
+    """Import a file, whole or not at all. If the result has changes `to_confirm`, nothing is stored.
 
     Raises
     ------
@@ -81,7 +96,7 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
     )
     _require_shares(file, found)
     require_past(file, found.created_s or 0, now_s)
-    _require_no_future(town.settings.calendar, file, found, now_s)
+    _require_no_future(file, found, now_s)
     unknown = _match_members(records, found, imported)
     if unknown and not imported.homes and records.points() and not _is_of_known_community(records, found):
         remedy = Remedy("if it is yours, import these members first", page="office.importing.show")
@@ -92,9 +107,17 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
         )
         raise UnknownMeters.of(file, sentence)
     # Generate the months one at a time, to save memory.
-    months = partial(_months, town.settings.calendar, found, now_s)
+    starts_s, ends_s = [each.start_s for each in found.points], [each.end_s for each in found.points]
+    arrival = Arrival(town, records, file, "", range(min(starts_s), max(ends_s)), word)
+    # An outdated file counts as older than all that came after its first import.
+    latest_s = now_s if arrival.outdated_since_s is None else min(now_s, arrival.outdated_since_s - 1)
+    months = partial(_months, town.settings.calendar, found, latest_s)
     check = check_communities(town, records, file, months())
     imported.warnings += check.warnings
+    imported.to_confirm = _invoiced_changes(town, records, months(), check, word)
+    if imported.to_confirm:
+        return imported
+    arrival.record()
     changes = ((*each.key, partial(_merged, town, imported, each, check)) for each in months())
     records.change_values(changes, check.communities)
     if unknown:
@@ -104,8 +127,45 @@ def take_split_file(town: Town, records: Records, file: Path, *, now_s: int) -> 
         )
         imported.warnings.append(prefixed(file, problem))
     if named := ", ".join(sorted(imported.passed_over)[:5]):
-        imported.warnings.append(passed_over_warning(file, named))
+        is_dated = all(np.any(each.created_s) for each in found.points)  # then its date decides
+        imported.is_outdated = arrival.outdated_since_s is not None and not is_dated
+        warning = (
+            outdated_warning(town, file, named) if imported.is_outdated else passed_over_warning(file, named)
+        )
+        imported.warnings.append(warning)
     return imported
+
+
+def _invoiced_changes(
+    town: Town, records: Records, months: Iterable[DeliveredMonth], check: CommunityCheck, word: ClerksWord
+) -> list[InvoicedChange]:
+    """Return what a file would change in invoiced months, if a clerk must confirm that."""
+    if word.asks_before is None:
+        return []
+    owners = defaultdict[PointKey, list[tuple[str, MeteringPoint]]](list)
+    for home, points in records.points().items():
+        for point in points:
+            owners[point.key].append((home, point))
+    energy_wh = defaultdict[tuple[str, date], list[int]](lambda: [0] * 4)
+
+    def compare(month: DeliveredMonth, old: PointValues | None) -> PointValues:
+        start_s, (_, direction) = month.key
+        old = old or PointValues.blank(len(month.values.quality))
+        new = _merged(town, ImportedSplit("", 0), month, check, old)
+        for home, point in owners[month.key[1]]:
+            first_s = town.settings.slots_of(point.since).start
+            end_s = town.settings.slots_of(point.until).stop if point.until else 2**40
+            own = slice(max(first_s - start_s, 0) // STEP_S, max(end_s - start_s, 0) // STEP_S)
+            if (old.shared_milli_wh[own] != new.shared_milli_wh[own]).any():
+                sums = energy_wh[home, town.settings.calendar.day(start_s)]
+                gives = int(direction is PointDirection.GENERATION)
+                sums[gives] += int(old.shared_milli_wh[own].sum()) // 1_000
+                sums[2 + gives] += int(new.shared_milli_wh[own].sum()) // 1_000
+        return old
+
+    free_s = town.settings.slots_of(word.asks_before).start
+    records.change_values((*each.key, partial(compare, each)) for each in months if each.key[0] < free_s)
+    return changes_to_confirm(town, energy_wh, word)
 
 
 def passed_over_warning(file: Path, meters: str) -> Message:
@@ -135,13 +195,15 @@ def _is_of_known_community(records: Records, found: SplitFile) -> bool:
     return any(point.community in accepted for point in found.points)
 
 
-def _require_no_future(calendar: SlotCalendar, file: Path, found: SplitFile, now_s: int) -> None:
-    """Raise `DataError` if a file has shared energy after today. Exports may be padded with zeros."""
-    end_s = calendar.slots_of(calendar.day(now_s)).stop
+def _require_no_future(file: Path, found: SplitFile, now_s: int) -> None:
+    """Raise `DataError` if a file has shared energy in the future. Exports may be padded with zeros."""
+    end_s = now_s + CLOCK_LEEWAY_S
     for point in (each for each in found.points if each.end_s > end_s):
         first_ahead = max(end_s - point.start_s, 0) // STEP_S
         if point.shared().milli_wh[first_ahead:].any():
-            sentence = Message("has shared energy of future days; check its dates and this computer's clock")
+            sentence = Message(
+                "has shared energy of hours that have not come yet; check its dates and this computer's clock"
+            )
             raise DataError.of(file, sentence)
 
 

@@ -23,6 +23,7 @@ from market.storage.records.change_log import ChangeLog
 from market.storage.records.changes import Transaction, note_changed_homes, put_homes, read_homes_version
 from market.storage.records.community_days import CommunityRecords
 from market.storage.records.held import HeldRecords
+from market.storage.records.imports import ImportRecords
 from market.storage.records.journal import JournalRecords
 from market.storage.records.late_correction_table import LateRecords
 from market.storage.records.plans import PlanRecords
@@ -45,6 +46,7 @@ _HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("h
 class Records(
     BillRecords,
     HeldRecords,
+    ImportRecords,
     LateRecords,
     PlanRecords,
     JournalRecords,

@@ -48,6 +48,15 @@ class Owner(NamedTuple):
     is_aside: bool = False
 
 
+class Difference(NamedTuple):
+    """A home's reading of one day and meter, before and after a change."""
+
+    home: str
+    day_start_s: int
+    before: Reading | None
+    after: Reading | None
+
+
 DayRows = dict[Owner, Reading]
 
 _HOMES_VERSION: Final = {"subject": "homes-version", "home": ""}
@@ -64,11 +73,13 @@ class Transaction:
     ----------
     closed_s : the times of the days that the ledger has closed; a caller sets it to get `late_days`
     late_days : by home, the starts of the closed days whose earlier values the transaction has changed
+    differences : if a caller sets it to a list, it gets each home's day whose values have changed
     """
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self.changed_days: set[int] = set()
+        self.differences: list[Difference] | None = None
         self.closed_s = range(0)
         self.late_days = defaultdict[str, set[int]](set)
         self.log: Final = ChangeLog(connection)
@@ -159,6 +170,9 @@ class Transaction:
             note_new_readings(self._connection, day_start_s)
         self._write(set_aside, day_start_s, [each for each in changed if each.is_aside], after)
         if owners := [each for each in changed if not each.is_aside]:
+            if self.differences is not None:
+                pairs = (Difference(it.home, day_start_s, before.get(it), after.get(it)) for it in owners)
+                self.differences += [it for it in pairs if _values(it.before) != _values(it.after)]
             if day_start_s in self.closed_s:
                 changed_values = (
                     each for each in owners if _values(before.get(each)) != _values(after.get(each))

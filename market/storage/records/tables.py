@@ -65,6 +65,16 @@ unread_files = Table(
     Column("start_s", BigInteger, primary_key=True, autoincrement=False),
     Column("end_s", BigInteger, nullable=False),
 )
+file_imports = Table(
+    "file_imports",
+    metadata,
+    Column("number", BigInteger, primary_key=True, autoincrement=False),
+    Column("imported_s", BigInteger, nullable=False),
+    Column("content_sha256", String(64), nullable=False, index=True),
+    Column("values_sha256", String(64), nullable=False, index=True),
+    Column("start_s", BigInteger, nullable=False),
+    Column("end_s", BigInteger, nullable=False),
+)
 delivered_days = Table(
     "delivered_days",
     metadata,

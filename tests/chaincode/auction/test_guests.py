@@ -2,7 +2,8 @@
 
 import pytest
 
-from chaincode.accounts.records import Party
+from chaincode.accounts.currencies import StateCurrency
+from chaincode.accounts.records import Party, Transfer
 from chaincode.api import Forbidden, Int64Array
 from chaincode.auction.errors import NoTariff, PriceOutOfBounds
 from chaincode.auction.guests import own_rates
@@ -50,3 +51,17 @@ def test_a_guest_offers_for_no_less_than_the_higher_of_both_feed_in_prices(stree
     asked = street.ask_for(street.homes[0], 100)
     refusal = refused(PriceOutOfBounds, street.offer, GUEST, asked, 100, lowest - 1)
     assert refusal.details["lowest_nano_per_wh"] == lowest
+
+
+@pytest.mark.parametrize(("currency", "may_trade"), [("EUR", True), ("CHF", False), (None, True)])
+def test_a_guest_trades_and_pays_only_within_one_currency(street, refused, currency, may_trade):
+    add_guest(street)
+    street.submit(caller("north.grid", "utility"), "accounts:state_currency", StateCurrency(currency="EUR"))
+    if currency:
+        street.submit(EAST, "accounts:state_currency", StateCurrency(currency=currency))
+    gift = GUEST, "accounts:transfer", Transfer(payee="north.grid", amount_nano=1)
+    for action, arguments in ((street.bid, (GUEST, 100, 200)), (street.submit, gift)):
+        if may_trade:
+            action(*arguments)
+        else:
+            assert "the same currency" in str(refused(Forbidden, action, *arguments))

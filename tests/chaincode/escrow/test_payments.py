@@ -3,9 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
+from chaincode.accounts.currencies import StateCurrency
 from chaincode.accounts.errors import IssuingLimitReached
 from chaincode.accounts.records import Issuer, PageOfOrganisations, Supply
-from chaincode.api import InvalidArgument, NotFound, Page
+from chaincode.api import Forbidden, InvalidArgument, NotFound, Page
 from chaincode.api.records import decode
 from chaincode.escrow.errors import (
     CommitmentExpired,
@@ -78,6 +79,19 @@ def leaving(world, name, way=HOME, amount_nano=UNIT, **options):
 
 
 # What is paid
+
+
+def test_no_purse_pays_a_home_whose_utility_has_another_currency(world, trade):
+    agreed, having = trade
+    agreed = replace(agreed, payee="south." + "ab" * 32)
+    commitment = committed("payer", agreed, agreed.price_nano, until_s=world.time_s + 100)
+    paying = settlement(held("payer", commitment, opening=having.opening), agreed)
+    world.submit(caller("north.grid", "utility"), "accounts:state_currency", StateCurrency(currency="EUR"))
+    world.submit(caller("south.grid", "utility"), "accounts:state_currency", StateCurrency(currency="CHF"))
+    with pytest.raises(Forbidden, match="the same currency"):
+        world.submit(RELAY, "escrow:settle", paying)
+    world.submit(caller("south.grid", "utility"), "accounts:state_currency", StateCurrency(currency="EUR"))
+    assert world.call(RELAY, "escrow:settle", paying, Paid).amount_nano == agreed.price_nano
 
 
 def test_a_payee_is_paid_when_the_payers_meter_has_received_the_energy(world, trade):

@@ -4,6 +4,7 @@ import time
 import pytest
 from msgspec.structs import replace
 
+from chaincode.accounts.currencies import StateCurrency
 from chaincode.api import Record
 from chaincode.escrow.errors import TooFewVotes
 from chaincode.escrow.offers import Offer, Offered, PublishOffer, WithdrawOffer
@@ -46,6 +47,22 @@ async def test_a_payee_can_check_what_a_home_has_committed(town):
             await check_payment(bob, few)
         with pytest.raises(PaymentRefused):
             await check_payment(bob, await ann.pay(agreed, expires_at_s=int(time.time()) + 60))
+
+
+async def test_a_payment_in_another_currency_is_refused_before_delivery(town):
+    def state(organisation, currency):
+        with town.client(f"{organisation}.grid", "utility") as utility:
+            utility.submit("accounts:state_currency", StateCurrency(currency=currency))
+
+    async with town.home("ann") as ann, town.home("bob", "south") as bob:
+        await fill(ann)
+        payment = await ann.pay(deal(bob.wallet.open_for_payments(town.term.number)), expires_at_s=soon())
+        state("north", "EUR")
+        state("south", "CHF")
+        with pytest.raises(PaymentRefused, match="another currency"):
+            await check_payment(bob, payment)
+        state("south", "EUR")
+        await check_payment(bob, payment)
 
 
 async def test_a_payment_out_of_an_offer_that_there_is_not_is_refused_before_delivery(town):

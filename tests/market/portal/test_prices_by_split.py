@@ -1,5 +1,6 @@
 """The tariffs of a community with the official split, from the forms to the invoices."""
 
+import dataclasses
 import html
 import io
 import re
@@ -25,7 +26,7 @@ from market.storage.folder import Town
 from market.storage.own_prices import FORM_SOURCE, PricesUnconfirmed
 from market.storage.settings import OFFICIAL_TARIFF
 from tests.market.billing.papers import read_pdf
-from tests.market.meter_files.splits.samples import VIENNA, community, point_id
+from tests.market.meter_files.splits.samples import VIENNA, community, point_id, report_csv
 from tests.market.office.austrian_quarter import TARIFF, change
 from tests.market.office.official import INSTALLED_S, import_members, import_values, make_community
 from tests.market.office.support import MONTHLY, run
@@ -334,7 +335,7 @@ def test_a_community_is_not_invoiced_at_the_examples_prices_until_it_confirms_th
 
 
 @pytest.mark.parametrize(("source", "is_corrected"), [("our meeting", True), (FORM_SOURCE, False)])
-def test_invoices_at_the_examples_prices_are_corrected_by_the_first_own_ones(
+def test_invoices_at_the_examples_prices_are_corrected_once_a_person_says_so(
     town, staff, monkeypatch, source, is_corrected
 ):
     import_values(town, VALUES)
@@ -345,8 +346,15 @@ def test_invoices_at_the_examples_prices_are_corrected_by_the_first_own_ones(
         earlier_release.setattr(Town, "is_simulated", True)
         invoice(town)
     enter(staff, first="2025-02-01", energy_cents="22", feed_in_cents="9")
-    invoice(town)
     received_milli_wh = sum(list(VALUES[0].series.values())[3])
+    asked = invoice(town)
+    assert (asked.invoices, bool(asked.held)) == ([], is_corrected)
+    if is_corrected:
+        assert f"would be {received_milli_wh / 10**8 * 22:.2f} by" in str(asked.held)
+        assert "No, correct them" in staff.get("/office/invoices").text
+    answer = staff.post("/office/prices/example", data={"month": "2025-01-01", "corrects": "yes"})
+    assert answer.status_code == (303 if is_corrected else 409)
+    invoice(town)
     expected_cents = received_milli_wh / 10**6 * (22 if is_corrected else 11)
     assert invoiced_cents(town)[1] == round(expected_cents)
     file.write_text(file.read_text().replace("22", "33"))
@@ -379,3 +387,29 @@ def test_fees_of_zero_can_be_corrected_after_the_invoices(town, portal, staff):
     # January has 31 days, so the two fees are 10 and 20 cents a day.
     assert {n: corrected[n] - billed[n] for n in DAYS} == {n: 30 * len(DAYS[n]) for n in DAYS}
     assert [each.per_month for each in town.stated_tariff().fixed] == [Fraction(31, 10)]
+
+
+def test_an_upload_asks_before_it_changes_an_invoiced_month_and_an_old_file_undoes_nothing(town, staff):
+    first = report_csv(VALUES)
+    enter(staff, first="2025-01-01", energy_cents="10")
+    import_values(town, VALUES)
+    invoice(town)
+    billed = invoiced_cents(town)
+    halved = [
+        dataclasses.replace(
+            each, series={name: [value // 2 for value in row] for name, row in each.series.items()}
+        )
+        for each in VALUES
+    ]
+
+    def upload(text, address="/office/readings"):
+        page = staff.post(address, data={"file": (io.BytesIO(text.encode()), "report.csv")}).text
+        return page, dict(re.findall(r'id="(invoiced|replace)"[^>]* action="([^"]+)"', page))
+
+    _, forms = upload(report_csv(halved))
+    assert invoice(town).invoices == []
+    assert "is imported" in upload(report_csv(halved), forms["invoiced"])[0]
+    page, forms = upload(first)
+    assert ("was imported before" in page, list(forms)) == (True, ["replace"])
+    invoice(town)
+    assert invoiced_cents(town)[1] == pytest.approx(billed[1] / 2, abs=1)

@@ -2,6 +2,8 @@
 
 # ruff: noqa: F811 - fixtures of other files
 
+import io
+
 import pytest
 
 from market.portal.people.accounts import Role
@@ -57,3 +59,13 @@ def test_the_move_form_offers_the_former_tenants_prices_and_the_customer_form_ke
     assert "übernimmt die bisherigen Preise" in page
     assert "Einspeisung zu 9,5 Cent" in page
     assert 'name="feed_in_cents_per_kwh" type="text" value="9.5"' in staff.get("/office/homes/next").text
+
+
+def test_the_import_asks_for_the_encoding_and_keeps_the_answer_until_it_is_confirmed(portal, staff):
+    content = "meter;name\nM9;Jiří Dvořák\n".encode("cp1250")
+    question = staff.post("/office/import", data={"file": (io.BytesIO(content), "homes.csv")})
+    assert "<b>Jiří Dvořák</b>" in question.text
+    preview = staff.post("/office/import", data=hidden_fields(question) | {"encoding": "windows-1250"})
+    assert "supply at" in preview.text
+    assert staff.post("/office/import", data=hidden_fields(preview)).status_code == 200
+    assert "Jiří Dvořák" in [each.name for each in portal.records.customers().values()]

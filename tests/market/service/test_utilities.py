@@ -188,6 +188,17 @@ async def test_agents_order_nothing_while_only_one_utility_caps_gains_and_the_jo
     assert "only north caps gains on that day; east must upgrade its market" in str(done.note)
 
 
+async def test_homes_cannot_order_in_books_of_another_currency_and_the_journal_says_why(tmp_path):
+    north, east = (TARIFF.format(*map(float, (each.top, each.fee, each.feed_in))) for each in (NORTH, EAST))
+    async with two_markets(tmp_path, [north, east.replace("EUR", "CHF")], since=FIRST, until=FIRST) as (
+        _,
+        east,
+    ):
+        assert await order(east, 20, Side.BUY, 20) == "FORBIDDEN"
+        done = await place_orders(east, start_s(FIRST), {"ann": 100}, due_s=int(east.clock.seconds()))
+    assert "the order books of north are in EUR, and this market bills in CHF" in str(done.note)
+
+
 def test_a_guests_form_suggests_a_price_within_its_own_tariff_and_with_its_own_fee(valley):
     records = valley.east.records
     records.change_household("ann", until=None)

@@ -195,7 +195,6 @@ def test_names_that_look_alike_may_follow_each_other_or_be_on_other_energy(write
             "'Night' is added to 'Energy': together 37 cents",
         ),
         (HEAD + "fixed: [{name: Meter}]", "'Meter' costs nothing"),
-        (HEAD.replace("28", "1234.5"), "1234.5 cents per kWh is far outside the usual prices"),
         (
             HEAD + "feed_in: [{cents_per_kwh: 5, valid_from: 2027-01-01}]\nvalid_until: 2026-12-31",
             "has ended",
@@ -216,15 +215,10 @@ def test_check_warns_of_what_is_valid_but_seldom_meant(write, text, warning):
 @pytest.mark.parametrize(
     ("currency", "cents", "count"), [("EUR", "200", 0), ("EUR", "200.01", 1), ("SEK", "285", 0)]
 )
-def test_a_price_above_200_cents_is_doubted_in_currencies_like_the_euro(write, currency, cents, count):
+def test_a_price_above_200_cents_must_be_confirmed_in_currencies_like_the_euro(write, currency, cents, count):
     text = HEAD.replace("EUR", currency).replace("28", cents)
-    assert len(doubts(read_tariff(write(text)))) == count
-
-
-def test_a_high_price_of_a_named_tariff_is_doubted_under_its_name(write):
-    text = HEAD + "tariffs: [{name: Solar, feed_in: [{cents_per_kwh: 780}]}]"
-    [doubt] = doubts(read_tariff(write(text)))
-    assert str(doubt).startswith("Solar: 780 cents per kWh is far outside the usual prices")
+    assert call("check", write(text)).exit_code == 2 * count
+    assert call("check", write(f"{text}confirmed_cents: [{cents}]\n")).exit_code == 0
 
 
 @pytest.mark.parametrize(

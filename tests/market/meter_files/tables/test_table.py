@@ -1,6 +1,4 @@
 import pytest
-from clevercsv import Detector
-from clevercsv.potential_dialects import get_dialects
 
 from market.meter_files.tables import table
 from market.meter_files.tables.table import DataError, read_text
@@ -130,12 +128,16 @@ def test_the_separator_of_a_very_wide_table_is_found():
     assert table.separator_of([header, *[row] * 199]) == ";"
 
 
-def test_rare_signs_are_not_tried_as_escape_characters(monkeypatch):
-    tried = []
-
-    def detect(_self, sample, delimiters):
-        tried.extend(get_dialects(sample, delimiters=delimiters))
-
-    monkeypatch.setattr(Detector, "detect", detect)
-    assert table.separator_of([f"a{sign};0,5{sign}'~\n" for sign in "§¶·¿¡†‡•…‰\\"]) == ";"
-    assert {dialect.escapechar for dialect in tried} == {""}
+@pytest.mark.parametrize(
+    ("lines", "sign"),
+    [
+        (["meter, name, email", "M1, Ann, ann@example.org;alder@example.org"], ","),
+        (["meter,email", "M1,ann@example.org;alder@example.org"], ","),
+        (["meter, name, email", "M1, Ann, a@x.org;b@x.org", "M2, Bob, c@x.org;d@x.org"], ","),
+        (["Export; all values in kWh", "meter, start, kwh", "M1, 00:00, 0.25", "M1, 01:00, 0.25"], ","),
+        (["meter;address", "M1;Road 1,Flat 3,1010,Town", "M2;Road 2,Flat 4,1010,Town"], ";"),
+        (["Export, June", "Zeit;Wert, kWh", "00:00;0,25", "01:00;0,5"], ";"),
+    ],
+)
+def test_a_sign_within_cells_is_not_taken_for_the_separator(lines, sign):
+    assert table.separator_of(lines) == sign

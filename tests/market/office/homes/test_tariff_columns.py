@@ -146,6 +146,7 @@ def test_the_preview_says_if_the_utility_bears_a_difference_on_open_days(town, t
         (";-1;;", "feed_in_cents_per_kwh: -1 is no price"),
         (";1000;;", "feed_in_cents_per_kwh: 1000 is no price"),
         (";0,1231;;", "feed_in_cents_per_kwh: is less than one cent per kWh; write 12.31"),
+        (";823;;", "feed_in_cents_per_kwh: is more than 200 cents per kWh; check its decimal mark"),
         (";;perhaps;", "shares: perhaps is unclear"),
         ("Typo;;;", "tariff: the tariff file has no tariff Typo; add it"),
         ("Dynamic;;;soon", "tariff_since: "),
@@ -153,6 +154,15 @@ def test_the_preview_says_if_the_utility_bears_a_difference_on_open_days(town, t
 )
 def test_a_wrong_cell_is_named(take, cells, fault):
     assert said(take(f"{HEADING}ann;Ann;{cells}\n").faults)[0].startswith(f"2 {fault}")
+
+
+def test_a_high_price_is_confirmed_by_its_unit_and_needs_none_in_crowns(town, records, take):
+    assert take(f"{HEADING}ann;Ann;;250 ct;;\n", apply=True).is_applied
+    assert records.customers()["ann"].confirmed_cents == (250,)
+    assert take(export_homes(town, records)).faults == []
+    town.tariffs.take_back(FIRST)
+    (town.path / "tariff.yaml").write_text(TARIFFS.replace("EUR", "CZK"))
+    assert take(f"{HEADING}ann;Ann;;350;;\n").faults == []
 
 
 def test_a_clerk_needs_the_permission_for_prices(take):

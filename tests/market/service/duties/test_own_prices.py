@@ -4,15 +4,19 @@ from datetime import date
 from decimal import Decimal
 
 import pytest
+from msgspec.structs import replace
 
 from market.billing.bills.key import SharingKey
+from market.office.customers.lookup import customer_of
 from market.office.invoice_runs.months import InvoiceRunContext
+from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import write_run
 from market.office.prices.tariff_preview import enter_tariff
 from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.storage.folder import Town
 from market.storage.own_prices import PricesUnconfirmed, require_own_prices
 from market.tariffs.files import published_names, read_tariff
+from market.tariffs.home_choices import TariffChoice
 from market.tariffs.sealed import seal
 from market.tariffs.unit_slips import doubtful_cents
 from tests.market.service.duties.support import PLAIN_PRICES, bill, changed, june, open_on, state, town_of
@@ -44,6 +48,10 @@ def with_charge(part, cents):
         (with_charge("grid", 0.045), "0.045"),
         (SPOT.replace("0.5", "0.015"), "0.015"),
         (SPOT.replace(": 10}", ": 0.1}"), "0.1"),
+        (TARIFF.replace(": 35", ": 1234"), "1234"),
+        (with_charge("levy", 277), "277"),
+        (SPOT.replace(": 10}", ": 1050}"), "1050"),
+        (TARIFF + "tariffs: [{name: Solar, feed_in: [{cents_per_kwh: 780}]}]\n", "780"),
     ],
 )
 def test_a_doubtful_price_must_be_confirmed_as_the_error_says(tmp_path, tariff, confirmed):
@@ -171,6 +179,13 @@ async def test_days_that_were_opened_at_the_examples_prices_are_invoiced_by_the_
             await invoiced_cents(market)
         state(town, real)
         later = await invoiced_cents(market)
+        if is_invoiced and cents != AT_EXAMPLE:
+            assert later == {}
+            [question] = last_run(town).held[0].reasons
+            assert f"the invoice of {AT_EXAMPLE / 100:.2f} has" in question
+            assert f"would be {int(cents + 0.5) / 100:.2f} by" in question
+            assert attempt("market example-prices", town.path, "2024-06", "--correct").exit_code == 0
+            later = await invoiced_cents(market)
         assert earlier["ann"] + later.get("ann", 0) == int(cents + 0.5)
         assert await invoiced_cents(market) == {}
 
@@ -204,3 +219,45 @@ async def test_shared_energy_on_the_examples_days_is_priced_by_the_real_tariff_a
         cents = await invoiced_cents(market)
     assert cents["ann"] == pytest.approx(1.2 * (10 * 30 + 10 * (buyer_cents + 4)), abs=1)
     assert cents["bob"] == pytest.approx(-10 * seller_cents, abs=0.5)
+
+
+async def test_an_invoice_stays_if_its_prices_were_the_examples_by_chance(tmp_path):
+    """The line that confirmed them is gone with the next year's tariff file."""
+    town = town_of(tmp_path, last=june(3), tariff=EXAMPLE)
+    town.tariffs.add(town.stated_tariff(), FIRST)  # as an earlier release has stored it
+    state(town, f"{LATER}confirmed_cents: [16, 24, 36]\n")
+    async with opened(town) as market:
+        await bill(market, 2, 3)
+        assert (await invoiced_cents(market))["ann"] == AT_EXAMPLE
+        state(town, LATER)
+        assert (await invoiced_cents(market), last_run(town).example_months) == ({}, [date(2024, 6, 1)])
+        assert attempt("market example-prices", town.path, "2024-06", "--keep").exit_code == 0
+        assert (await invoiced_cents(market), last_run(town).held) == ({}, [])
+
+
+async def test_days_that_were_opened_at_a_price_without_its_decimal_mark_are_not_invoiced(
+    tmp_path, monkeypatch
+):
+    town = town_of(tmp_path, last=june(3), tariff=TARIFF.replace(": 35", ": 350"))
+    monkeypatch.setattr(Town, "is_simulated", True)  # an earlier release took any prices
+    async with opened(town) as market:
+        await bill(market, 2, 3)
+        monkeypatch.undo()
+        state(town, TARIFF)
+        with pytest.raises(PricesUnconfirmed, match="350 is more than 200 cents"):
+            await invoiced_cents(market)
+        state(town, f"{TARIFF}confirmed_cents: [350]\n")
+        assert (await invoiced_cents(market))["ann"] == round(1.2 * (19 * 20 + 5 * 350))
+
+
+async def test_a_homes_own_price_without_its_decimal_mark_holds_only_its_invoice(tmp_path):
+    town = town_of(tmp_path, last=june(3))
+    async with opened(town) as market:
+        await bill(market, 2, 3)
+        stored = customer_of(town, market.records, "ann")
+        typed = replace(stored, tariffs=(TariffChoice(feed_in_cents_per_kwh=Decimal(823)),))
+        market.records.put_households([], customers={"ann": typed})
+        assert (await invoiced_cents(market)).keys() == {"bob"}
+        assert "823 is more than 200 cents" in last_run(town).held[0].reasons[0]
+        market.records.put_households([], customers={"ann": replace(typed, confirmed_cents=(Decimal(823),))})
+        assert (await invoiced_cents(market)).keys() == {"ann"}
