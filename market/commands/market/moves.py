@@ -52,7 +52,7 @@ def move(
             "--set",
             metavar="COLUMN=TEXT",
             help='The next tenant\'s tariff, feed_in_cents_per_kwh or shares, such as "tariff=Heat pump"; '
-            "tariff= gives the main tariff. Repeat it for several. Default: those of the former tenant.",
+            "tariff= gives the main tariff. Default: those of the former tenant.",
         ),
     ] = None,
     preview: Preview = False,

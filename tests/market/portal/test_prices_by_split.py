@@ -412,4 +412,5 @@ def test_an_upload_asks_before_it_changes_an_invoiced_month_and_an_old_file_undo
     page, forms = upload(first)
     assert ("was imported before" in page, list(forms)) == (True, ["replace"])
     invoice(town)
-    assert invoiced_cents(town)[1] == pytest.approx(billed[1] / 2, abs=1)
+    fee_cents = 120 * 2 / 31
+    assert invoiced_cents(town)[1] - fee_cents == pytest.approx((billed[1] - fee_cents) / 2, abs=1)

@@ -86,7 +86,7 @@ def test_hours_that_have_not_come_are_left_out_until_they_have(town, records, tm
         assert ["from 2024-06-02 09:00 on are left out" in str(each) for each in left_out] == [True] * (
             hours < 24
         )
-        stored = records.readings(start_s(FIRST), source=Source.METER)["ann"]
+        stored = records.readings(start_s(FIRST), now_s, source=Source.METER)[start_s(FIRST)]["ann"]
         assert sum(stored.net_wh) == 500 * hours
 
 
