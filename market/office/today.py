@@ -15,6 +15,11 @@ def market_today(town: Town, records: Records) -> date:
     return local_time(at_s, town.settings.zone).date()
 
 
+def clock_today(town: Town, records: Records) -> date:
+    """Return today's date, which advances while the service is stopped."""
+    return max(market_today(town, records), town.settings.calendar.day(market_now_s(town, records)))
+
+
 def bank_today(town: Town, records: Records, clock: Callable[[], float]) -> date:
     """Return today's date for bank files; unlike the market's day, it advances while the service is down."""
     now_s = clock()

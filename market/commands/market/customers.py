@@ -22,7 +22,7 @@ from market.office.customers.lookup import customer_of
 from market.office.homes import importing
 from market.office.homes.importing import HomeChange, ImportResult, Remark
 from market.office.homes.search import HomeState, describe_homes, find_homes
-from market.office.today import market_now_s, market_today
+from market.office.today import clock_today, market_now_s, market_today
 from market.storage.folder import Town
 from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
@@ -87,6 +87,7 @@ def import_homes(
             now_s=market_now_s(town, records),
             apply=write,
             skip_bad_rows=skip_bad_rows,
+            clock_day=clock_today(town, records),
         )
     counts = (
         f"{len(result.new)} new, {len(result.changed)} changed, {len(result.unchanged)} unchanged, "
@@ -205,7 +206,15 @@ def customer(
             today = market_today(town, records)
             now_s = market_now_s(town, records)
             table = importing.one_row(home, cells)
-            result = importing.import_homes(town, records, table, today=today, now_s=now_s, apply=write)
+            result = importing.import_homes(
+                town,
+                records,
+                table,
+                today=today,
+                now_s=now_s,
+                apply=write,
+                clock_day=clock_today(town, records),
+            )
             is_saved = result.is_applied and result.changed
             _report(result, None, as_json=as_json, summary="saved" if is_saved else "nothing was changed")
             if result.faults:

@@ -8,7 +8,7 @@ import typer
 from market.commands.options import Folder, open_market
 from market.office.changes.change_log import command_user
 from market.office.prices.example_prices import decide
-from market.office.today import market_today
+from market.office.today import clock_today
 from wattloom.terminal import AsJson, fail, show_json
 
 
@@ -31,7 +31,7 @@ def example_prices(
     if keep == correct:
         fail("give --keep if the month's prices were really yours, or --correct if they were the example's")
     with open_market(folder) as (town, records):
-        today = market_today(town, records)
+        today = clock_today(town, records)
         decide(town, records, month.date(), corrects=correct, today=today, by=command_user())
     if as_json:
         show_json({"month": month.date(), "corrects": correct})

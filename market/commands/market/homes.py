@@ -245,7 +245,7 @@ def require_connection(connection_kw: float | None) -> None:
 def _import(town: Town, records: Records, file: Path, layout: Path | None, word: ClerksWord) -> None:
     """Import a file and print the result; a layout that was used for it is stored."""
     layouts = [] if layout is None else [layout]
-    taken = take_file(town, records, file, layouts=layouts, word=word, clock_s=market_now_s(town, records))
+    taken = take_file(town, records, file, layouts=layouts, word=word)
     log_readings(records, command_user(), file.name, taken.homes, len(taken.days))
     typer.echo(f"{file}: {taken.understood}", err=True)
     typer.echo(

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from datetime import date
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -166,6 +167,7 @@ def import_homes(
     by: ChangeAuthor | None = None,
     may_set_prices: bool = True,
     is_approved: bool = False,
+    clock_day: date | None = None,
 ) -> ImportResult:
     """Return a table's changes, and with `apply` store them, all in one transaction.
 
@@ -178,17 +180,19 @@ def import_homes(
     by : for the log of changes; None: the user of this process
     may_set_prices : whether rows may change the prices and tariffs of members
     is_approved : whether a second person has approved changes of the prices of invoiced months
+    clock_day : the day by the clock, if `today` is that of a service which has stopped; new prices follow it
 
     Raises
     ------
     BillingError : `customers.yaml` has a mistake
     ApprovalNeeded : the table changes prices of invoiced months, so all of it waits for a second person
     """
+    make_plan = partial(_ImportPlan, town, records, table, today, clock_day or today, say, may_set_prices)
     if not apply:
-        return _ImportPlan(town, records, table, today, say, may_set_prices).result
+        return make_plan().result
     with lock_file(town.path / "import.lock", wait=True):
         follow_files(town, records)  # else a file's edit would vanish behind this change
-        plan = _ImportPlan(town, records, table, today, say, may_set_prices)
+        plan = make_plan()
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
             if plan.corrects_prices and not is_approved and has_four_eyes(town):
                 raise ApprovalNeeded(town, _ask_approval(records, table, plan.result, by or command_user()))
@@ -198,7 +202,8 @@ def import_homes(
                 transaction.put_points(plan.points)
                 log_homes(town, by or command_user(), people, transaction, change)
                 log_points(transaction.log, by or command_user(), plan.point_changes)
-                mark_days_due(town, transaction, plan.prices.changes, today)
+                of_known_homes = [each for each in plan.prices.changes if each.home.home in change.before]
+                mark_days_due(town, transaction, of_known_homes, today)
 
             with writing(town.invoices, patience_s=TIMEOUT_S) if plan.further else nullcontext():
                 town.change_periods(
@@ -313,7 +318,14 @@ class _ImportPlan:
     """The changes that a table makes: `result` for people, `homes` and `customers` for the records."""
 
     def __init__(
-        self, town: Town, records: Records, table: HomeTable, today: date, say: Say, may_set_prices: bool
+        self,
+        town: Town,
+        records: Records,
+        table: HomeTable,
+        today: date,
+        clock_day: date,
+        say: Say,
+        may_set_prices: bool,
     ) -> None:
         self._may_set_prices = may_set_prices
         self.result = ImportResult()
@@ -345,7 +357,7 @@ class _ImportPlan:
             self._prices_free_from = town.mode.first_free_day(town, records)
         else:
             self._prices_free_from = first_uninvoiced_day(town, records) or date.min
-        self.prices = RowPrices(town, records, self._roster, today, self._prices_free_from)
+        self.prices = RowPrices(town, records, self._roster, clock_day, self._prices_free_from)
         self.corrects_prices = False
         if table.by_point or self._mode.has_metering_points:
             of_points, others = rows_by_point(table, self._points_before, self._roster.customers)

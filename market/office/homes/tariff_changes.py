@@ -43,7 +43,8 @@ def with_leaving(customer: Customer, before: TariffChoices, outlook: PriceOutloo
     """Note on a customer that it is moved outside the market on days for which it may have traded already."""
     if before == (customer.tariffs or ()):
         return customer
-    for day in (today + timedelta(days=more) for more in range(AHEAD + 1)):
+    coming = (today + timedelta(days=more) for more in range(AHEAD + 1))
+    for day in (each for each in coming if each <= outlook.last_opened):
         tariff = outlook.tariff_on(day)
         if stays_outside(tariff, customer.tariffs, day) and not stays_outside(tariff, before, day):
             return replace(customer, last_inside_on=today)

@@ -8,7 +8,6 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office.changes.change_log import log_action, log_readings, log_upload
-from market.office.today import market_now_s
 from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import Portal, the_author, the_portal
@@ -140,7 +139,7 @@ def import_upload(upload: Upload, answers: UploadAnswers, word: ClerksWord) -> I
     """Import a meter file, and log that the request's author has handed it in."""
     portal = the_portal()
     announce = partial(log_upload, portal.records, the_author(), len(upload.data))
-    clock_s = market_now_s(portal.town, portal.records)
+    clock_s = int(portal.now_s())
     taken = hand_in(
         portal.town,
         portal.records,

@@ -260,3 +260,21 @@ async def test_a_tariff_without_homes_narrows_nothing_and_a_home_that_gets_it_la
     for home, proof in proofs.items():
         result = check_proof(proof, genesis_hash)
         assert (result.wrong, result.invoice_cents) == ([], issued[home].invoice.total_cents)
+
+
+async def test_a_cheaper_tariff_cannot_resell_its_energy_in_a_peer_to_peer_market(tmp_path):
+    customers = CUSTOMERS.replace("cleo;Cleo;;12,31", "cleo;Cleo;Heat pump;")
+    async with opened(town_of(tmp_path, "peer-to-peer", BY_DEFAULT, customers)) as market:
+        await market.clock.wait_until(start_s(OPENS) + 13 * 3_600)
+        await set_prices(market)
+        for home, side, price in (("ann", Side.BUY, 230_000), ("cleo", Side.SELL, 200_000)):
+            terms = OrderTerms(side=side, energy_wh=4_000, price_nano_per_wh=price)
+            await market.agent(home).submit(
+                "auction:place_order", PlaceOrder(market_id="town", slot_start_s=NOON_S, terms=terms)
+            )
+        await market.clock.wait_until(NOON_S - 60)
+        put_noon(market)
+        await morning_after(market, FIRST)
+        issued = await invoices_on(market, JULY_5)
+    assert issued["cleo"].days[0].outside
+    assert energy_of(issued["ann"]) + energy_of(issued["cleo"]) >= 6 * 29 - 4 * 8.03 - 0.001

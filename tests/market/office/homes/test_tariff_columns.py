@@ -11,7 +11,8 @@ from market.office.invoice_runs.tariff_entry import note_opened
 from market.tariffs.admission import Admission
 from tests.market.billing.several_tariffs import TARIFFS
 from tests.market.office.homes.importing import records, said, take, town  # noqa: F401
-from tests.market.service.town import FIRST, OPENS
+from tests.market.service.town import FIRST, OPENS, start_s
+from tests.releases.shell import attempt
 
 # ruff: noqa: F811 - the fixtures are imported
 
@@ -62,6 +63,14 @@ def test_a_change_without_a_day_applies_from_tomorrow_once_the_home_has_a_bill(r
         "until 2024-09-03: Heat pump, supply at 18 to 22 cents, feed-in at 8.03 cents",
         "from 2024-09-04: Heat pump, supply at 18 to 22 cents, feed-in at 9 cents",
     ]
+
+
+def test_a_command_counts_from_the_clocks_day_while_the_service_is_stopped(town, records, take, monkeypatch):
+    take(f"{HEADING}ann;Ann;;;;\n", apply=True)
+    monkeypatch.setattr("market.office.homes.roster.ImportRoster.has_bills", lambda *_: True)
+    monkeypatch.setattr("market.office.today.market_now_s", lambda *_: start_s(LATER))
+    assert attempt("market customer", town.path, "ann", "--set", "tariff=Heat pump", "--write").exit_code == 0
+    assert choices_of(records) == [("Heat pump", None, True, "2024-09-04")]
 
 
 def test_only_a_typed_day_corrects_invoices(take, monkeypatch):
