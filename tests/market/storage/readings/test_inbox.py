@@ -216,7 +216,7 @@ def test_days_far_ahead_are_left_out_unless_the_markets_own_clock_is_there(town,
     note = (town.inbox / "refused" / "far.csv.txt").read_text()
     assert "its days from 2099-01-01 on are left out, because they are in the future; check" in note
     assert stored_days(records) == [start_s(FIRST)]
-    records.note(Event(start_s(far - timedelta(days=1)), Duty.BILL, 0, 0), "done")
+    records.note(Event(start_s(far) - 1, Duty.BILL, 0, 0), "done")
     taken = take_file(town, records, write_days(tmp_path / "a.csv", [far - timedelta(days=1), far]))
     assert (taken.days, len(taken.left_out)) == ({start_s(far - timedelta(days=1))}, 1)
 
@@ -344,10 +344,10 @@ def test_a_simulated_market_refuses_the_days_after_its_own_today(tmp_path):
     town = make_town(tmp_path / "practice", chain_id=SIMULATED)
     days = [FIRST + timedelta(days=later) for later in range(4)]
     with closing(town.records()) as records:
-        records.note(Event(start_s(days[1]), Duty.BILL, 0, 0), "done")
+        records.note(Event(start_s(days[2]) - 1, Duty.BILL, 0, 0), "done")
         taken = take_file(town, records, write_days(tmp_path / "ahead.csv", days))
         assert f"its days from {days[2]} on are left out" in str(taken.left_out[0])
         assert stored_days(records) == list(map(start_s, days[:2]))
         write_days(town.inbox / "after-a-stop.csv", days)
-        import_inbox(town, records, start_s(days[3]))
+        import_inbox(town, records, start_s(days[3] + timedelta(days=1)))
         assert stored_days(records) == list(map(start_s, days))
