@@ -208,7 +208,7 @@ async def test_an_offers_money_returns_after_a_new_key_and_after_its_purses_term
         await town.stop()
         await town.clock.wait_until(hour(32 * 24))
         async with asyncio.timeout(180):
-            while not carl.public_offers()[0].is_closed:
+            while not all(each.is_closed for each in carl.public_offers()):  # or already forgotten
                 with suppress(TradingFailed):  # until the hold nodes have opened the next term
                     await town.step()
                 await asyncio.sleep(0.2)
