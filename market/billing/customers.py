@@ -146,7 +146,7 @@ class Utility(Record, frozen=True, kw_only=True):
         if any(prefixes) and (len(prefixes) == 1 or not all(prefixes)):
             raise WrongField(
                 "credit_note_prefix" if self.invoice_prefix else "invoice_prefix",
-                Message("number ranges need two different prefixes; write such as RE and GS, or neither"),
+                "number ranges need two different prefixes; write such as RE and GS, or neither",
             )
         if self.qr_iban and not (stdnum.iban.is_valid(self.qr_iban) and is_qr_iban(self.qr_iban)):
             what = Message(
@@ -216,7 +216,7 @@ class Customer(Record, frozen=True, kw_only=True, weakref=True):
         if self.iban:
             _require_iban(self.iban)
         elif self.mandate is not None:
-            raise WrongField("mandate", Message("a mandate needs the iban that it is for; add it"))
+            raise WrongField("mandate", "a mandate needs the iban that it is for; add it")
 
     def is_there(self, day: date) -> bool:
         """Tell whether the home is a customer of the utility on the given day."""

@@ -33,15 +33,13 @@ def refuse_mistakes(tariff: Tariff) -> None:
     """Raise `WrongField` for the first entry that is certainly a mistake."""
     if tariff.vat_percent < 0 or 0 < tariff.vat_percent < 1:
         raise WrongField(
-            "vat_percent",
-            Message("is %(percent)s; write percent, such as 20 for 20 %%", percent=tariff.vat_percent),
+            "vat_percent", "is %(percent)s; write percent, such as 20 for 20 %%", percent=tariff.vat_percent
         )
     _refuse_wrong_lines(tariff)
     for at, each in enumerate(tariff.tariffs or ()):
         if tariff.find(each.name) is not each:
             raise WrongField(
-                ("tariffs", at, "name"),
-                Message("%(name)s is written twice; rename one", name=repr(each.name)),
+                ("tariffs", at, "name"), "%(name)s is written twice; rename one", name=repr(each.name)
             )
         try:
             _refuse_wrong_lines(tariff.named(each.name))
@@ -58,7 +56,7 @@ def _refuse_wrong_lines(tariff: Tariff) -> None:
     discounts = tariff.discounts or ()
     for day in tariff.changes(discounts):
         if sum(each.percent for each in discounts if each.covers(day)) > 100:
-            raise WrongField("discounts", Message("add up to more than 100 percent; lower one of them"))
+            raise WrongField("discounts", "add up to more than 100 percent; lower one of them")
 
 
 def _require_grid_prices(tariff: Tariff) -> None:
@@ -66,9 +64,7 @@ def _require_grid_prices(tariff: Tariff) -> None:
     grid = tariff.grid_prices or ()
     for at, line in enumerate(grid):
         if line.grid_percent is not UNSET or line.spot_factor is not None:
-            raise WrongField(
-                ("grid_prices", at), Message("cannot follow another price; write only cents_per_kwh")
-            )
+            raise WrongField(("grid_prices", at), "cannot follow another price; write only cents_per_kwh")
     following = [line for line in (*tariff.charges, *tariff.feed_in) if line.grid_percent is not UNSET]
     for day in tariff.changes([*following, *grid]) if following else ():
         needed, known = (

@@ -74,12 +74,10 @@ class EarlierVat(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
         whole_units("percent", self.percent, per_unit=1_000, highest=100)
         if self.percent < 0:
             raise WrongField(
-                "percent", Message("is %(percent)s; write a percentage from 0 to 100", percent=self.percent)
+                "percent", "is %(percent)s; write a percentage from 0 to 100", percent=self.percent
             )
         if self.until.day != monthrange(self.until.year, self.until.month)[1]:
-            raise WrongField(
-                "until", Message("is %(until)s; write the last day of a month", until=self.until)
-            )
+            raise WrongField("until", "is %(until)s; write the last day of a month", until=self.until)
 
 
 class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=True):

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bank.items import open_items
+from market.commands.options import Folder, HomeName, PortalUrl, day_option, open_market
 from market.households.household import Household
 from market.meter_files.tables.code_pages import CODE_PAGES
 from market.office.cells import CellProblem, printable
@@ -27,7 +28,6 @@ from market.storage.folder import Town
 from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Apply = Annotated[bool, typer.Option("--write", help="Make the changes, instead of only showing them.")]
 Semicolons = Annotated[
     bool, typer.Option("--semicolons", help="Separate cells by semicolons, as a German spreadsheet expects.")
@@ -46,11 +46,9 @@ def import_homes(
     as_json: AsJson = False,
     resident_since: Annotated[
         datetime | None,
-        typer.Option(
-            formats=["%Y-%m-%d"],
-            metavar="YYYY-MM-DD",
-            help="Day since which the customers have lived in their homes, such as 2026-01-01, for rows "
-            "without resident_since. Readings from then on serve forecasts. Default: unchanged.",
+        day_option(
+            "Day since which the customers have lived in their homes, such as 2026-01-01, for rows "
+            "without resident_since. Readings from then on serve forecasts. Default: unchanged."
         ),
     ] = None,
     encoding: Annotated[
@@ -77,7 +75,7 @@ def import_homes(
         town.require_full_supply("leave out --resident-since")
         for row in table.rows:
             row.cells["resident_since"] = row.cells.get("resident_since") or str(resident_since.date())
-    with closing(town.records()) as records, show_progress() as shown:
+    with town.records() as records, show_progress() as shown:
         shown.show(f"{len(table.rows)} rows")
         result = importing.import_homes(
             town,
@@ -113,7 +111,7 @@ def export_homes(
     town = Town(folder)
     separator = ";" if semicolons else ","
     _require_new(file)
-    with closing(town.records()) as records:
+    with town.records() as records:
         count = 0 if template else len(records.households())
         if template:
             data = importing.template(separator=separator, by_point=town.mode.has_metering_points)
@@ -140,8 +138,7 @@ def homes(
     ] = None,
 ) -> None:
     """List or search the homes, with customer, meter IDs, days, last reading and open amount."""
-    town = Town(folder)
-    with closing(town.records()) as records:
+    with open_market(folder) as (town, records):
         today = market_today(town, records)
         households = find_homes(town, records, today=today, search=search, state=state)
         found = describe_homes(town, records, households, today=today)
@@ -178,7 +175,7 @@ def _order_statuses(town: Town, records: Records, homes: list[Household]) -> dic
 
 def customer(
     folder: Folder,
-    home: Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")],
+    home: HomeName,
     change: Annotated[
         list[str] | None,
         typer.Option(
@@ -199,7 +196,7 @@ def customer(
         if not equals or column not in columns:
             fail(f"--set {column}: write COLUMN=TEXT with one of {', '.join(columns)}")
         cells[column] = text
-    with closing(town.records()) as records:
+    with town.records() as records:
         if (household := records.household(home)) is None:
             fail(f"{home}: is not a home of this market; see wattloom market homes {folder}")
         if cells:
@@ -265,13 +262,7 @@ def invite_homes(
     again: Annotated[
         bool, typer.Option("--again", help="Also invite homes that were invited before; their old links end.")
     ] = False,
-    url: Annotated[
-        str,
-        typer.Option(
-            help="Public URL of the portal, such as https://energy.example.org. Default: the URL at which "
-            "it was last served."
-        ),
-    ] = "",
+    url: PortalUrl = "",
     semicolons: Semicolons = False,
     as_json: AsJson = False,
 ) -> None:
@@ -291,7 +282,7 @@ def invite_homes(
     url = origin_of(url) if url else last_url(town)
     if write:
         town.require_log()
-    with closing(town.records()) as records, closing(Accounts.of(town)) as accounts:
+    with town.records() as records, closing(Accounts.of(town)) as accounts:
         if unknown := [name for name in names or () if records.household(name) is None]:
             fail(f"{unknown[0]}: is not a home of this market; see wattloom market homes {folder}")
         inviting = Inviting(
