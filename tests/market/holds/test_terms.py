@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from chaincode.escrow import hold_nodes
 from chaincode.escrow.records import Series, Term
-from market.holds.errors import NodeRefused
+from market.holds.errors import NodeRefused, NotHeld
 from market.holds.payee import prove_payment
 from tests.market.holds.town import UNIT, deal, fill, running_nodes, running_town, soon
 
@@ -61,3 +61,18 @@ async def test_a_purse_is_emptied_after_its_term_without_the_nodes_of_former_mem
                 )
                 await ann.reclaim(purse.name)
         assert town.free_nano("north.ann") == 100 * UNIT
+
+
+async def test_no_node_holds_money_for_a_purse_of_a_former_member(tmp_path, monkeypatch):
+    with running_town(tmp_path) as town:
+        with running_nodes(town):
+            async with town.home("ann") as ann:
+                await fill(ann)
+        monkeypatch.setattr(hold_nodes, "list_members", lambda _: ["east", "south", "west"])
+        with town.client("east.clerk", "participant") as clerk:
+            clerk.submit("escrow:open_term", None)
+        with town.run_node("east"), town.run_node("south"), town.run_node("west"):
+            async with town.home("ann") as ann:
+                [purse] = ann.wallet.purses()
+                with pytest.raises(NotHeld, match="north"):
+                    await ann.pay(deal(PAYEE), expires_at_s=soon(), purse=purse.name)

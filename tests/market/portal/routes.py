@@ -171,6 +171,7 @@ TABLE = {
         GET /console/grid[.json]
         GET /console/history[.json]
         GET /console/members[.json]
+        GET /console/members/<organisation>[.json]
         GET /console/network[.json]
         GET /console/proposals[.json]
         GET /console/proposals.csv

@@ -364,6 +364,16 @@ def test_members_and_their_debts_are_listed(console):
     assert "12.34 EUR" in console.auditor.get("/console/members").text
 
 
+def test_a_members_checklist_shows_what_its_leaving_would_leave_open(console):
+    assert "/console/members/east" in console.auditor.get("/console/members").text
+    page = console.auditor.get("/console/members/east").text
+    assert "town owes east 12.34; after a removal, only a vote can book the payment" in page
+    assert "it has 1 of 2 votes, so it can be removed only if it agrees" in page
+    found = console.auditor.get("/console/members/east.json").json["checklist"]
+    assert found["departure"]["debts"] == [{"debtor": "town", "creditor": "east", "amount_nano": OWED_NANO}]
+    assert "No Such has never been a member" in console.auditor.get("/console/members/No Such").text
+
+
 def test_a_proposal_shows_its_effect_its_votes_and_the_command_to_vote(console):
     figures = console.auditor.get("/console/proposals.json").json
     [proposal], [closed] = figures["open"], figures["closed"]

@@ -240,5 +240,7 @@ def test_a_future_members_message_is_kept_if_it_names_our_community(market):
 
 
 def test_shared_energy_of_future_days_is_refused(market):
-    assert "has shared energy of hours that have not come" in said(market, record(OURS, 1, day=date(2099, 3, 3)))
+    assert "has shared energy of hours that have not come" in said(
+        market, record(OURS, 1, day=date(2099, 3, 3))
+    )
     assert market[1].value_months() == []
