@@ -9,6 +9,7 @@ import asyncio
 import io
 import json
 import random
+import re
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -177,7 +178,11 @@ class Building:
         return self.post(f"homes/{home}/invoices/charge", kind=kind, text=text, amount=amount, vat="0")
 
     def upload(self, content):
-        return self.post("readings", file=(io.BytesIO(content), f"{next(self.ids)}.csv"))
+        name = f"{next(self.ids)}.csv"
+        page = self.post("readings", file=(io.BytesIO(content), name))
+        if asked := re.search(r'action="/office/(readings\?confirmed=\w+)"', page.text):
+            return self.post(asked[1], file=(io.BytesIO(content), name))
+        return page
 
     def weigh(self, meter, member):
         return self.post("other-meters", meter=meter, since="2024-12-01", **{f"weight-{member}": "1"})

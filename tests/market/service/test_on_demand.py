@@ -152,7 +152,7 @@ async def test_each_change_of_a_closed_day_waits_for_the_treasurer_and_is_invoic
     async with evening(town, date(2025, 12, 1)) as market:
         await invoices(market)
     async with evening(town, today := date(2025, 12, 2)) as market:
-        for kwh, cents in (("1", 12 * 30), ("2", 24 * 30), ("0.5", -36 * 30)):
+        for kwh, cents in (("1", 12 * 30), ("2", 24 * 30), ("0.75", -30 * 30)):
             hand_in(market, APRIL, kwh=kwh)
             assert await invoices(market) == {}
             waiting = market.records.open_corrections()
