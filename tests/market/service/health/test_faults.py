@@ -136,10 +136,11 @@ def test_disk_tariff_readings_mail_and_databases(tmp_path):
                 watched.shows(all_ok(faults))
 
             # Bob's readings are missing, and the mail server is away when Ann's bill is made.
-            hand_in(FIRST, "AT1")
-            for day, hour in ((FIRST, 13), (FIRST + DAY, 9)):
-                set_clock(day, hour)
-                reach(day, hour)
+            set_clock(FIRST, 13)
+            reach(FIRST, 13)
+            hand_in(FIRST, "AT1")  # not earlier, or its hours after 13:00 would be left out
+            set_clock(FIRST + DAY, 9)
+            reach(FIRST + DAY, 9)
             missing = {"market.readings": "warning", "market.bills": "warning"}
             found = watched.shows(missing | {"portal.notices": "warning"})
             assert found["market.readings"]["sentence"] == f"no readings of AT2 on {FIRST}"
