@@ -70,8 +70,13 @@ WITHOUT_SHARING: Final = {
     ),
     "Your homes plan and share energy only with each other. With a charter that all utilities sign, they "
     "also do so with the homes of other utilities on this ledger.": (
-        "A peer-to-peer market cannot join a community. Its homes can trade with those of other utilities "
-        "if all use the same order books."
+        "Your homes plan only with each other. With a charter that all utilities sign, they plan in one "
+        "session with the homes of other peer-to-peer markets that use the same order books."
+    ),
+    "Your homes then plan and share only with each other, from the next day that is not planned yet. To "
+    "come back, all members must sign a new charter.": (
+        "Your homes then plan only with each other, from the next day that is not planned yet. To come "
+        "back, all members must sign a new charter."
     ),
 }
 """The replacement of each usual sentence; the catalogues translate both."""

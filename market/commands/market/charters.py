@@ -105,7 +105,8 @@ def propose_charter(
 ) -> None:
     """Propose that the homes of your utility and of others plan and share energy as one community.
 
-    The charter takes its slots, time zone, currency and the time of its session from your settings.
+    The charter takes its slots, time zone, currency and the time of its session from your settings. The
+    homes of peer-to-peer markets only plan together, so the price and the limits do not apply to them.
     """
     day = office.parse_day(first_day)
     limits_kw = office.parse_limits(most_kw or ())

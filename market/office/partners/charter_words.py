@@ -74,10 +74,15 @@ def charter_words(
         misfit = ""
     except CharterError as error:
         misfit = say(message_of(error))
+    later = list(_later_charters(charter, others, gettext))
+    if town.settings.trading.kind == "peer-to-peer":
+        terms = [*_trading_terms(town, charter, gettext), *_session_terms(charter, gettext)]
+        warnings = [*later, *_early_session(town, charter, today, gettext)]
+        return CharterWords(terms=terms, warnings=warnings, misfit=misfit)
     return CharterWords(
-        terms=list(_terms(town, charter, gettext)),
+        terms=[*_sharing_terms(town, charter, gettext), *_session_terms(charter, gettext)],
         warnings=[
-            *_later_charters(charter, others, gettext),
+            *later,
             *_margin(town, charter, today, gettext),
             *_early_session(town, charter, today, gettext),
             *_small_group(town, records, today, gettext),
@@ -111,7 +116,21 @@ def state_in_words(charter: OwnCharter, gettext: Gettext = in_english) -> str:
     return " ".join([states[charter.state], *leavers])
 
 
-def _terms(town: Town, charter: Charter, gettext: Gettext) -> Iterator[str]:
+def _trading_terms(town: Town, charter: Charter, gettext: Gettext) -> Iterator[str]:
+    yield gettext(
+        "The homes of %(names)s plan their trades in one session from %(day)s on. This replaces any earlier "
+        "charter of these utilities.",
+        names=", ".join(charter.organisations),
+        day=town.settings.calendar.day(charter.start_s),
+    )
+    yield gettext(
+        "All members must be peer-to-peer markets, and use the order books of %(books)s. Only orders are "
+        "binding, and bills follow the same rules as without a charter. Expect no further saving.",
+        books=town.settings.market_id,
+    )
+
+
+def _sharing_terms(town: Town, charter: Charter, gettext: Gettext) -> Iterator[str]:
     yield gettext(
         "The homes of %(names)s plan and share energy as one community from %(day)s on. This replaces any "
         "earlier charter of these utilities.",
@@ -146,6 +165,10 @@ def _terms(town: Town, charter: Charter, gettext: Gettext) -> Iterator[str]:
         "sums against its meters, so agree on an auditor.",
         limits=", ".join(limits),
     )
+    yield gettext("A utility that plans alone still shares.")
+
+
+def _session_terms(charter: Charter, gettext: Gettext) -> Iterator[str]:
     yield gettext(
         "The joint session opens %(hours)s hours before each day. Slots last %(minutes)s minutes, the time "
         "zone is %(zone)s, and the currency is %(currency)s.",
@@ -162,7 +185,7 @@ def _session(planning: JointPlanning, gettext: Gettext) -> Iterator[str]:
     yield gettext(
         "Utilities have %(enter)s seconds to enter the session, homes %(join)s more to join, and "
         "%(round)s for each answer. It ends after at most %(iterations)s iterations or %(within)s seconds. "
-        "Its ADMM penalty is %(rho)s per kWh and kW. A utility that misses it plans alone, and still shares.",
+        "Its ADMM penalty is %(rho)s per kWh and kW. A utility that misses it plans alone.",
         enter=planning.enter_s,
         join=planning.join_s,
         round=planning.round_s,
@@ -232,7 +255,7 @@ def _early_session(town: Town, charter: Charter, today: date, gettext: Gettext) 
     if opens < advised and _follows_spot(town, charter, today):
         yield gettext(
             "The joint session opens at %(opens)s, when your spot prices may not be known yet. Your homes "
-            "then plan alone, although they still share. To avoid that, the proposer sets session to "
+            "then plan alone. To avoid that, the proposer sets session to "
             "%(advised)s or later in market.toml, and proposes a new charter.",
             opens=opens,
             advised=advised,

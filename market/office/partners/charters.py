@@ -8,13 +8,16 @@ from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
 from enum import StrEnum
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
-from chaincode.api import AlreadyExists, InvalidArgument, NotFound, Page
+from chaincode.api import AlreadyExists, InvalidArgument, NotFound, Page, Record
+from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.api.versions import ABANDONED_CHARTERS_IGNORED, JOINT_COMMUNITIES
+from chaincode.auction.guests import Guests
+from chaincode.auction.records import Market, MarketRef
 from chaincode.governance.messages import Parameters
 from chaincode.metering import keys
 from chaincode.metering.joint_records import (
@@ -29,6 +32,7 @@ from chaincode.metering.joint_records import (
     SignedCharter,
 )
 from chaincode.metering.records import PageOfPeriods, Period, PeriodRef, Rule, is_peer_to_peer
+from chaincode.registry.records import OrganisationId
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
 from market.local_time import day_start_s
 from market.office.cells import unit_problem
@@ -38,8 +42,11 @@ from market.tariffs.unit_slips import is_below_one_cent, lacks_decimal_mark
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 from market.units import WH_PER_KWH
 from network.client import Client, Refused, list_all, whole
+from wattloom import DAY_S
 from wattloom.logs import log
 from wattloom.messages import TranslatedError, figure
+
+RecordT = TypeVar("RecordT", bound=Record)
 
 DEFAULT_MOST_KW: Final = 1_000
 FIRST_DAY_WITHIN: Final = 366
@@ -175,13 +182,8 @@ def _state(
 def _charter_in_force(client: Client, organisation: str, slot_start_s: int) -> Charter | None:
     """Return the charter of an organisation's community on the day that begins at `slot_start_s`, if any."""
     asked = PeriodRef(organisation=organisation, slot_start_s=slot_start_s)
-    try:
-        community: Community = client.evaluate("metering:read_community", asked, whole(Community))
-    except Refused as refusal:
-        if refusal.code != NotFound.code:
-            raise
-        return None
-    return community.charter
+    community = _find(client, "metering:read_community", asked, Community)
+    return None if community is None else community.charter
 
 
 def find_charter(charters: Sequence[OwnCharter], typed: str) -> OwnCharter:
@@ -320,9 +322,7 @@ def require_fit(town: Town, charter: Charter) -> None:
         raise CharterError(
             "only a market that supplies its homes and bills each morning can join a community"
         )
-    if settings.trading.kind == "peer-to-peer":
-        raise CharterError("a peer-to-peer market shares nothing, so it cannot join a community")
-    if town.sharing_key().rounds[-1] is not Rule.USE:
+    if settings.trading.kind == "sharing" and town.sharing_key().rounds[-1] is not Rule.USE:
         raise CharterError("the last round of your sharing key must be `use`; add that round to the key")
     require_same_units(town, charter)
     if settings.calendar.slots_of(settings.calendar.day(charter.start_s)).start != charter.start_s:
@@ -353,8 +353,9 @@ def require_signable(client: Client, town: Town, charter: Charter) -> None:
     now_s = _ledger_time_s(client)
     if charter.start_s <= now_s:
         raise CharterError("the charter's first day has begun; propose it again with a later first day")
-    if _has_peer_to_peer_day(client, town, charter.start_s):
-        raise CharterError("a day under the charter is open as peer-to-peer; propose a later first day")
+    _require_one_kind(client, town, charter, now_s)
+    if town.settings.trading.kind == "peer-to-peer":
+        _require_same_books(client, town, charter)
     for name in charter.organisations:
         current = _charter_in_force(client, name, charter.start_s)
         if current is not None and current != charter and current.has_planned(charter.start_s, at_s=now_s):
@@ -365,11 +366,49 @@ def require_signable(client: Client, town: Town, charter: Charter) -> None:
             )
 
 
-def _has_peer_to_peer_day(client: Client, town: Town, from_s: int) -> bool:
-    """Tell whether the market has opened a day as peer-to-peer that begins at `from_s` or later."""
-    organisation = town.settings.organisation
-    asked = PageOfPeriods(organisation=organisation, bookmark=keys.period(organisation, from_s - 1))
-    return any(map(is_peer_to_peer, client.evaluate("metering:list_periods", asked, Page[Period]).items))
+def _require_one_kind(client: Client, town: Town, charter: Charter, now_s: int) -> None:
+    """Raise `CharterError` unless the members' open days show that all share, or all trade peer-to-peer."""
+    trades = town.settings.trading.kind == "peer-to-peer"
+    for name in charter.organisations:
+        asked = PageOfPeriods(organisation=name, bookmark=keys.period(name, now_s - DAY_S))
+        periods = client.evaluate("metering:list_periods", asked, Page[Period]).items
+        others = [period for period in periods if is_peer_to_peer(period) != trades]
+        if name != town.settings.organisation and others and others[-1] == periods[-1]:
+            raise CharterError(
+                "%(name)s runs another kind of market; all members need the same kind under [trading]",
+                name=name,
+            )
+        if any(period.slot_start_s >= charter.start_s for period in others):
+            raise CharterError(
+                "a day under the charter is open for another kind of market; propose a later first day"
+            )
+
+
+def _require_same_books(client: Client, town: Town, charter: Charter) -> None:
+    """Raise `CharterError` if a partner has order books of its own, and has not lately ordered in ours."""
+    books = town.settings.market_id
+    for name in sorted(set(charter.organisations) - {books, town.settings.organisation}):
+        if _find(client, "auction:read_market", MarketRef(market_id=name), Market) is None:
+            continue
+        guests = _find(client, "auction:list_guests", OrganisationId(organisation=books), Guests)
+        if guests is None or name not in guests.organisations:
+            raise CharterError(
+                "%(name)s has its own order books, and your homes use those of %(books)s; all members need "
+                "the same market under [trading]",
+                name=name,
+                books=books,
+            )
+
+
+def _find(client: Client, function: str, asked: Record, kind: type[RecordT]) -> RecordT | None:
+    """Run a query; return None if the ledger lacks the record, or its rules lack the query."""
+    try:
+        found: RecordT = client.evaluate(function, asked, whole(kind))
+    except Refused as refusal:
+        if refusal.code not in (NotFound.code, UnknownFunction.code):
+            raise
+        return None
+    return found
 
 
 def sign_charter(utility: Client, town: Town, charter: Charter) -> bool:

@@ -33,11 +33,15 @@ class ShownCharter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ChartersPage(msgspec.Struct, frozen=True, kw_only=True):
-    """The charters that name the utility `own`; `problem` says why they cannot be read."""
+    """The charters that name the utility `own`; `problem` says why they cannot be read.
+
+    `kind` is that of the utility's market, if the charters could be read.
+    """
 
     own: str
     charters: list[ShownCharter]
     problem: str = ""
+    kind: str = ""
 
 
 @bp.get("/console/charters", endpoint="show")
@@ -135,4 +139,4 @@ def _read() -> ChartersPage:
         )
         for each in found
     ]
-    return ChartersPage(own=town.settings.organisation, charters=shown)
+    return ChartersPage(own=town.settings.organisation, charters=shown, kind=town.settings.trading.kind)

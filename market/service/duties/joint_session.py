@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from chaincode.api import NotFound
 from chaincode.api.records import organisation_of
 from chaincode.metering.joint_records import Community
-from chaincode.metering.records import Period, PeriodRef
+from chaincode.metering.records import Period, PeriodRef, is_peer_to_peer
 from chaincode.transactive import congestion
 from chaincode.transactive.circle_records import MAX_CIRCLE_AGENTS, CircleSeat, Fate
 from chaincode.transactive.errors import CannotEnter
@@ -18,7 +18,7 @@ from chaincode.transactive.joint_records import EnterJoint, is_joint_id
 from chaincode.transactive.joint_terms import entry_window
 from chaincode.transactive.masked_records import MAX_MASKED_HOMES
 from chaincode.transactive.records import Phase
-from market.agents.forecast.community import planners
+from market.agents.forecast.community import find_record, planners
 from market.grid.limits import read_limits
 from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
@@ -130,7 +130,7 @@ async def plan_jointly(
         if many is not None:
             await answer_for_hosted(market, session_id, many, start)
     await until_ended(coordinator, session_id, pass_deadline=passing_deadlines(market))
-    results = await _describe(market, session_id)
+    results = await _describe(market, session_id, shares=not is_peer_to_peer(period))
     notes = []
     if at_home and not in_circles:
         notes += [
@@ -155,6 +155,15 @@ async def _require_can_enter(market: Market, period: Period, community: Communit
         require_same_units(market.town, community.charter)
     except CharterError as error:
         raise _Missed(Message("did not join the joint session, because %(reason)s", reason=error)) from error
+    for name in community.members:
+        ref = PeriodRef(organisation=name, slot_start_s=period.slot_start_s)
+        other = await find_record(market.utility, "metering:read_period", ref, Period)
+        if other is not None and is_peer_to_peer(other) != is_peer_to_peer(period):
+            reason = Message(
+                "%(name)s runs another kind of market; all members need the same kind under [trading]",
+                name=name,
+            )
+            raise _Missed(Message("did not join the joint session, because %(reason)s", reason=reason))
     if not homes:
         raise PlansAlone(Message("no home can take part in the joint session"))
     if market.clock.seconds() > window.closes_s:
@@ -237,7 +246,7 @@ async def _joint_slots_without_limits(market: Market, day: date) -> list[range]:
     ]
 
 
-async def _describe(market: Market, session_id: str) -> list[DutyResult]:
+async def _describe(market: Market, session_id: str, *, shares: bool) -> list[DutyResult]:
     """Return notes on the session's result, on the other utilities, and on the utility's own participants."""
     coordinator = market.member("coordinator")
     own = market.settings.organisation
@@ -247,7 +256,8 @@ async def _describe(market: Market, session_id: str) -> list[DutyResult]:
     assert view is not None  # noqa: S101 - a joint session is always in circles
     own_seats = [each for each in seats if organisation_of(each.party_id) == own]
     too_few = any(_is_agent_among_too_few(each, view.session.coordinator) for each in own_seats)
-    result, *notes = describe(replace(view, masking=replace(view.masking, too_few_agents=too_few)), own_seats)
+    own_view = replace(view, masking=replace(view.masking, too_few_agents=too_few))
+    result, *notes = describe(own_view, own_seats, shares=shares)
     if view.progress.phase is Phase.VOID:
         return [result, *notes]
     planning = {organisation_of(each.party_id) for each in seats if each.fate is Fate.COUNTED}

@@ -8,7 +8,7 @@ from chaincode.api import NotFound
 from chaincode.api.errors import UnknownFunction
 from chaincode.metering.joint_records import Charter, Community, PageOfCharters, SignedCharter
 from chaincode.metering.matching import OFFER_WITHIN_S
-from chaincode.metering.records import PeriodRef
+from chaincode.metering.records import PeriodRef, is_peer_to_peer
 from market.billing.bills.statement import read_match
 from market.office.partners.charters import CharterError, require_same_units
 from market.service.duties.bills import bills_on_ledger, name_some
@@ -41,6 +41,8 @@ async def offer_complete_days(market: Market, yesterday: date) -> list[DutyResul
             continue
         if (community := await _read_community(market, ref)) is None:
             continue
+        if (period := await market.period(day)) is not None and is_peer_to_peer(period):
+            continue  # its charter only joins the sessions
         if not (homes := {each.home for each in market.records.households() if each.takes_part(day)}):
             continue
         if market.clock.seconds() <= market.slots_of(day).stop + OFFER_WITHIN_S:

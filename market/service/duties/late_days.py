@@ -99,7 +99,7 @@ async def _request_to_open(market: Market, day: date) -> OpenLatePeriod:
         town.spot_prices.finish(day, await asyncio.to_thread(exchange.of_day, day))
     period = make_period(
         tariff,
-        await key_to_open(market, day),
+        key_to_open(market),
         first=day,
         days=1,
         slot_s=settings.slot_s,

@@ -246,7 +246,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     admission = await asyncio.to_thread(admission_of, town, market.records, tariff, day)
     period = make_period(
         tariff.with_admissions([admission]).with_spot(None),
-        await key_to_open(market, day),
+        key_to_open(market),
         first=day,
         days=1,
         slot_s=settings.slot_s,

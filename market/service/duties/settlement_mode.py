@@ -6,31 +6,17 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from chaincode.metering.joint_records import Community
-from chaincode.metering.records import GainCap, OpenPeriod, Period, PeriodRef, is_peer_to_peer
-from market.agents.forecast.community import find_record
-from market.billing.bills.key import NO_SHARING, BillingError, SharingKey
+from chaincode.metering.records import GainCap, OpenPeriod, Period, is_peer_to_peer
+from market.billing.bills.key import NO_SHARING, SharingKey
 from market.service.duties.cap_switch import waits_for_partners
 from market.service.market import Market
 from market.storage.settings import TradingSettings
 from wattloom.messages import Message, joined
 
 
-async def key_to_open(market: Market, day: date) -> SharingKey:
-    """Return the key with which a day is opened; raise `BillingError` if the market's kind is refused."""
-    if market.settings.trading.kind == "sharing":
-        return market.town.sharing_key()
-    if await _is_under_charter(market, day):
-        raise BillingError(
-            "a member of a joint community cannot be peer-to-peer; leave the charter, or set "
-            'kind = "sharing" under [trading]'
-        )
-    return NO_SHARING
-
-
-async def _is_under_charter(market: Market, day: date) -> bool:
-    ref = PeriodRef(organisation=market.settings.organisation, slot_start_s=market.slots_of(day).start)
-    return await find_record(market.utility, "metering:read_community", ref, Community) is not None
+def key_to_open(market: Market) -> SharingKey:
+    """Return the key with which a day is opened."""
+    return market.town.sharing_key() if market.settings.trading.kind == "sharing" else NO_SHARING
 
 
 def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod:

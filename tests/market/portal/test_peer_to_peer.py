@@ -68,11 +68,12 @@ def test_no_page_mentions_sharing_or_a_rebate(app, sign_in, form):
     ).keys()
 
 
-def test_the_console_says_that_the_market_cannot_join_a_community(app, portal):  # noqa: F811
+def test_the_console_offers_a_charter_for_planning_only(app, portal):  # noqa: F811
     with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
         browser = signed_in(app, portal, Role.STAFF)
     page = text_of(browser.get("/console/charters"))
-    assert "A peer-to-peer market cannot join a community." in page
+    assert "they plan in one session" in page
+    assert "Price of energy" not in page
     assert not mentions_of_sharing([("charters", page)])
 
 

@@ -16,12 +16,15 @@ from market.grid.limits import state_limits
 from market.households.consent import WITH_BALANCE
 from market.portal.people.accounts import Role
 from market.service.duties import masked_session
+from market.service.duties.joint_sharing import offer_complete_days
 from market.service.health.moment import CheckMoment
 from market.service.health.work import check_journal, failing_duties
 from market.service.run import run
 from market.service.views import keeping_views
+from market.storage.folder import SETTINGS, Town
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Participant, Standing
+from tests.market.service import two_markets
 from tests.market.service.duties.joint_markets import CHARTER, joint_markets, noon, session_of
 from tests.market.service.duties.own_agents import move_home, plan_at_home
 from tests.market.service.duties.support import NAMES, NOON_S
@@ -185,3 +188,37 @@ async def test_a_utility_with_another_currency_or_later_spot_prices_is_pointed_t
             town=east.town, now_s=NOON_S, is_served=True, service=None, last=east.records.last_entry()
         )
         assert "Compare the charter" in str(list(check_journal(moment, east.records)))
+
+
+def trading_in(monkeypatch, *names):
+    """Let the new markets with these names be peer-to-peer."""
+    make_town = two_markets.make_town
+
+    def make(path, *rest):
+        town = make_town(path, *rest)
+        if path.name in names:
+            file = path / SETTINGS
+            file.write_text(file.read_text().replace('\nkind = "sharing"', '\nkind = "peer-to-peer"'))
+        return Town(town.path)
+
+    monkeypatch.setattr(two_markets, "make_town", make)
+
+
+async def test_peer_to_peer_markets_plan_in_one_session_and_offer_no_rest(tmp_path, monkeypatch):
+    trading_in(monkeypatch, "north", "east")
+    async with joint_markets(tmp_path, agent_orders=True) as (north, east):
+        for note in await noon(north, east):
+            assert re.fullmatch(
+                r"6 homes plan to trade [\d.]+ kWh in the joint session of east and north", note
+            )
+        periods = [await each.period(FIRST) for each in (north, east)]
+        assert periods[0].plan_nano_per_wh == periods[1].plan_nano_per_wh
+        north_wh, east_wh = [(await each.plans(FIRST)).sum(axis=0) for each in (north, east)]
+        assert np.abs(north_wh + east_wh).max() < 60 < np.abs(east_wh).max()
+        assert await offer_complete_days(north, FIRST) == []
+
+
+async def test_members_of_different_kinds_plan_alone(tmp_path, monkeypatch):
+    trading_in(monkeypatch, "east")
+    async with joint_markets(tmp_path, agent_orders=True) as (north, _):
+        assert "because east runs another kind of market" in await session_of(north)

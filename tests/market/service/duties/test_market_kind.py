@@ -10,7 +10,8 @@ from typer.testing import CliRunner
 
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import is_peer_to_peer
-from market.office.partners.charters import CharterError, require_fit, require_signable
+from market.office.partners.charter_words import charter_words
+from market.office.partners.charters import CharterError, require_signable
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.notices.sending import send_due
@@ -152,18 +153,38 @@ async def test_a_day_with_spot_prices_stays_peer_to_peer_and_keeps_its_fee(tmp_p
     assert min(fees) > 0
 
 
-async def test_a_charter_and_a_peer_to_peer_market_refuse_each_other(tmp_path):
+def client_of(market):
+    ledger = endpoint_at(market.town, market.clock)
+    return ledger.blocking_client(market.town.member("utility"), patience_s=60)
+
+
+async def open_as_peer_to_peer(*markets):
+    """Let markets open the day `CHANGES` as peer-to-peer."""
+    await markets[0].clock.wait_until(max(start_s(FIRST) + 3_600, markets[0].clock.seconds()))
+    for market in markets:
+        market.town = set_kind(market.town, "peer-to-peer")
+        market.settings = market.town.settings
+        await open_days(market)
+
+
+async def test_the_members_of_a_charter_need_one_kind_of_market_and_the_same_order_books(tmp_path):
     async with two_markets(tmp_path) as (north, east):
-        peer = set_kind(north.town, "peer-to-peer")
-        with pytest.raises(CharterError, match="peer-to-peer market shares nothing"):
-            require_fit(peer, CHARTER)
         charter = replace(CHARTER, start_s=start_s(CHANGES))
-        for market in (north, east):
-            await market.utility.submit("metering:sign_charter", charter)
-        north.settings = peer.settings
-        await north.clock.wait_until(start_s(FIRST) + 3_600)
-        [note] = map(str, await open_days(north))
-    assert note.startswith(f"the market is closed from {CHANGES} on: a member of a joint community cannot")
+        await open_as_peer_to_peer(north)
+        with client_of(north) as client:
+            for town, other in ((north.town, "east"), (east.town, "north")):
+                with pytest.raises(CharterError, match=f"{other} runs another kind"):
+                    require_signable(client, town, charter)
+            await open_as_peer_to_peer(east)
+            require_signable(client, north.town, charter)
+            require_signable(client, east.town, charter)
+            file = east.town.path / SETTINGS
+            file.write_text(file.read_text().replace('market = "north"', 'market = "east"'))
+            with pytest.raises(CharterError, match="north has its own order books"):
+                require_signable(client, Town(east.town.path), charter)
+        words = charter_words(north.town, north.records, charter, FIRST)
+    assert "plan their trades in one session" in words.terms[0]
+    assert "shar" not in " ".join(words.terms + words.warnings)
 
 
 async def test_a_charter_cannot_begin_on_days_that_are_open_as_peer_to_peer(tmp_path):
@@ -178,7 +199,7 @@ async def test_a_charter_cannot_begin_on_days_that_are_open_as_peer_to_peer(tmp_
             identity=town.member("utility"),
             clock=north.clock.seconds,
         ) as client:
-            with pytest.raises(CharterError, match="open as peer-to-peer"):
+            with pytest.raises(CharterError, match="open for another kind of market"):
                 require_signable(client, town, replace(CHARTER, start_s=start_s(CHANGES)))
             require_signable(client, town, replace(CHARTER, start_s=start_s(CHANGES + timedelta(days=1))))
 
