@@ -17,7 +17,8 @@ from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.api.versions import ABANDONED_CHARTERS_IGNORED, JOINT_COMMUNITIES
 from chaincode.auction.guests import Guests
-from chaincode.auction.records import Market, MarketRef
+from chaincode.auction.messages import MarketRef
+from chaincode.auction.records import Market
 from chaincode.governance.messages import Parameters
 from chaincode.metering import keys
 from chaincode.metering.joint_records import (
