@@ -311,8 +311,12 @@ class Guard:
             if self.traits[device].writes_per_day is not None:
                 budgeted += (device,)
         notes = self._notes(now, left_out)
+        # A link knows only what it has heard of, but the home's settings say that there is a battery.
+        expected = ("battery_w", "stored_wh") if self.household.battery else ()
+        silent = [each for each in expected if getattr(now, each) is None and each not in now.unavailable]
         return replace(
             now,
+            unavailable=(*now.unavailable, *silent),
             sun_w=max(now.sun_w, 0.0),
             notes=notes,
             left_out=left_out,

@@ -24,6 +24,7 @@ from market.devices.links import (
     device_label,
 )
 from market.devices.plausibility import NOISE_W
+from market.devices.record import DeviceRecord
 from market.households.appliances import OVER_MQTT, Appliance
 from market.households.household import Household
 from market.households.kinds import KINDS, DeviceName
@@ -41,6 +42,9 @@ may take a minute.
 
 FIRST_VALUES_S: Final = 70
 """How long a check waits for the first values, s. A bridge publishes each at least once a minute."""
+
+LONGEST_NIGHT_S: Final = 18 * 3600
+"""How long a silent inverter may count as asleep, s."""
 
 READ_BACK: Final = {
     BATTERY: ("battery_set_w", 250.0),
@@ -94,11 +98,23 @@ class _Received(msgspec.Struct, frozen=True, gc=False):
 class MqttDevices:
     """Listens to `PREFIX/HOME/telemetry`, and publishes to `PREFIX/HOME/set` and `PREFIX/HOME/start`.
 
-    `pace` is the agent's seconds per real second.
+    `pace` is the agent's seconds per real second. If `has_sun` is None, the home has a solar sensor from its
+    first value on, and `record` keeps that through restarts.
     """
 
-    def __init__(self, broker: Broker, home: str, *, pace: float = 1.0) -> None:
+    def __init__(
+        self,
+        broker: Broker,
+        home: str,
+        *,
+        pace: float = 1.0,
+        has_sun: bool | None = None,
+        record: DeviceRecord | None = None,
+    ) -> None:
         self._broker = broker
+        self._record = record
+        self._has_sun = True if has_sun is None and record and record.has_sun() else has_sun
+        self._last_sun: _Received | None = None
         self._home = home
         self._pace = pace
         self._topic = broker.topic(home, "telemetry")
@@ -117,6 +133,8 @@ class MqttDevices:
         needed = {"grid_w", *(field for kind in KINDS if kind.is_in(home) for field in kind.needed_readings)}
         if home.heat_pump is not None and home.heat_pump.cooling:
             needed.add("is_cooling")
+        if self._has_sun:
+            needed.add("sun_w")
         until = time.monotonic() + FIRST_VALUES_S
         while time.monotonic() < until and not stop.wait(0.1):
             self._broker.check()
@@ -134,6 +152,7 @@ class MqttDevices:
             now_s = time.monotonic()
             oldest_s = now_s - FRESH_S
             received = self._values.copy()
+            last_sun = self._last_sun
             mistakes = [mistake for at_s, mistake in self._mistakes.values() if at_s >= oldest_s]
         values = {}
         states = {}
@@ -171,9 +190,13 @@ class MqttDevices:
                 )
                 for name in stale
             ]
-        unavailable = [name for name in ("sun_w", "battery_w", "stored_wh") if name in stale]
-        if "sun_w" in stale and _may_be_night(received["sun_w"].value, states):
-            unavailable.remove("sun_w")
+        unavailable = [name for name in ("battery_w", "stored_wh") if name in stale]
+        if self._has_sun is None and last_sun is not None:
+            self._note_sun()
+        if self._has_sun and "sun_w" not in states and not _may_be_night(last_sun, states, now_s):
+            unavailable.append("sun_w")
+            if "sun_w" not in stale:
+                mistakes.append(Message("sun_w has no value on %(topic)s", topic=self._topic))
         return Telemetry(
             at_s=at_s,
             by_hand=by_hand,
@@ -228,6 +251,11 @@ class MqttDevices:
     def close(self) -> None:
         """Stop listening; the connection belongs to the caller."""
         self._broker.listen(self._home, None)
+
+    def _note_sun(self) -> None:
+        if self._record is not None:
+            self._record.note_sun()
+        self._has_sun = True
 
     def _silence(self) -> Message:
         if "grid_w" in self._values:
@@ -298,6 +326,8 @@ class MqttDevices:
         with self._lock:
             for field, value in values.items():
                 self._values[field] = _Received(value, sent_s, fresh_from_s)
+            if values.get("sun_w") is not None:
+                self._last_sun = self._values["sun_w"]
             key = name if name in FIELDS or not name else "other"
             if mistake:
                 self._mistakes[key] = now_s, mistake
@@ -340,7 +370,9 @@ def _unknown_field(field: str) -> Message:
     return Message("the field %(field)s is unknown", field=repr(field))
 
 
-def _may_be_night(last_sun_w: float | None, states: dict[str, Any]) -> bool:
+def _may_be_night(last_sun: _Received | None, states: dict[str, Any], now_s: float) -> bool:
     """Tell whether a silent inverter may be asleep: its power had faded, and the home has no surplus."""
+    if last_sun is None or now_s - last_sun.sent_s > LONGEST_NIGHT_S:
+        return False
     surplus_w: float = states.get("battery_w", 0.0) - states["grid_w"]
-    return (last_sun_w or 0.0) < NOISE_W and surplus_w < NOISE_W
+    return bool(last_sun.value < NOISE_W and surplus_w < NOISE_W)

@@ -62,7 +62,9 @@ class HomeDevices(Guard):
         self._broker = None
         if settings.mqtt is not None:
             self._broker = Broker(settings.mqtt, folder, home=household.home)
-            link = link or MqttDevices(self._broker, household.home, pace=pace)
+            link = link or MqttDevices(
+                self._broker, household.home, pace=pace, has_sun=settings.has_sun, record=record
+            )
         assert link is not None, "see `DevicesSettings`"  # noqa: S101 - for the type checker
         super().__init__(
             link,

@@ -31,12 +31,14 @@ class _Remembered(msgspec.Struct):
     checked, writes : by device, the set-up that has passed the check, and the remaining write budget with its
         time
     evcc_modes : the modes set by the agent that evcc may still have
+    has_sun : solar power has once come by MQTT
     """
 
     checked: dict[str, str] = {}
     writes: dict[str, tuple[float, float]] = {}
     level: StoredLevel | None = None
     evcc_modes: tuple[str, ...] = ()
+    has_sun: bool = False
 
 
 class DeviceRecord:
@@ -92,6 +94,15 @@ class DeviceRecord:
     def note_evcc_modes(self, modes: tuple[str, ...]) -> None:
         """Store the modes set by the agent that evcc may still have."""
         self._known.evcc_modes = modes
+        self._save()
+
+    def has_sun(self) -> bool:
+        """Tell whether this or an earlier agent has received solar power by MQTT."""
+        return self._known.has_sun
+
+    def note_sun(self) -> None:
+        """Store that the home has a sensor of solar power."""
+        self._known.has_sun = True
         self._save()
 
     def _save(self) -> None:

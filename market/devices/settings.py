@@ -235,7 +235,7 @@ class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
     grid : the sensor of the power at the meter
     grid_minus : a second sensor for the other direction, which is subtracted
     grid_positive : the direction in which `grid` is positive
-    sun : the sensor of the solar power. While it is unavailable, the power counts as zero
+    sun : the sensor of the solar power. While it is unavailable by day, the home's use is unknown
     outdoor : the sensor of the outdoor temperature. A heat pump is steered only with this or `weather`
     sun_forecast : solar forecast sensors, whose values are added. Each must have the attribute
         `detailedForecast` (Solcast) or `watts` (Open-Meteo Solar Forecast). Write `["forecast-solar"]` for
@@ -322,6 +322,8 @@ class DevicesSettings(_Table, frozen=True, kw_only=True):
     ------
     link : `"home-assistant"`, `"evcc"`, `"mqtt"`, or the name of a plug-in
     timeout_s : the longest time for which a set point stays in force
+    has_sun : with MQTT, whether the home has a sensor for `sun_w`. By default, it has one from the first
+        value on. While that sensor gives no value by day, the home's use is unknown
     options : a plug-in's own settings
     """
 
@@ -333,6 +335,7 @@ class DevicesSettings(_Table, frozen=True, kw_only=True):
     mqtt: BrokerSettings | None = None
     options: dict[str, bool | int | float | str] = {}
     evcc: EvccSettings | None = None
+    has_sun: bool | None = None
 
     def __post_init__(self) -> None:
         if self.link == HOME_ASSISTANT and self.home_assistant is None:

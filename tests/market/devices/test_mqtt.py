@@ -20,11 +20,14 @@ from market.agents.ports import DeviceError, SetPoints
 from market.agents.wording import as_english
 from market.devices.broker import Broker
 from market.devices.check_report import CheckReport
+from market.devices.guard import Guard
 from market.devices.mqtt import MqttDevices
 from market.devices.opening import open_devices
+from market.devices.record import DeviceRecord
 from market.devices.settings import BrokerSettings, DevicesSettings
 from market.home_app import checking
 from market.home_app.folder import HomeFolder
+from market.households.household import HomeBattery, Household
 from tests.market.devices.mqtt_bridge import RELEASE, Bridge
 from tests.market.devices.rig import Mosquitto, eventually
 from tests.market.devices.support import EVENING_S, HOUSEHOLD
@@ -168,6 +171,50 @@ def test_a_power_that_stays_away_is_unknown_unless_the_sun_has_set(
     clock.monotonic.return_value = 121.0
     deliver("telemetry/grid_w", str(grid_w).encode(), False)
     assert link.read(0).is_load_known is not is_unknown
+
+
+def listening(monkeypatch, **options):
+    """Return a link, the function that publishes a message to it, and its clock."""
+    clock = Mock(**{"monotonic.return_value": 0.0})
+    monkeypatch.setattr("market.devices.mqtt.time", clock)
+    broker = Mock(**{"is_limited.return_value": False, "topic.return_value": "telemetry"})
+    link = MqttDevices(broker, "anna", **options)
+    deliver = broker.listen.call_args.args[1]
+    return link, lambda **values: deliver("telemetry", json.dumps(values).encode(), False), clock
+
+
+@pytest.mark.parametrize(
+    ("last_w", "later_s", "is_known"), [(1_400, 10, False), (20, 10, True), (20, 19 * 3600, False)]
+)
+def test_a_solar_power_of_null_is_unknown_except_for_one_night(monkeypatch, last_w, later_s, is_known):
+    link, publish, clock = listening(monkeypatch)
+    publish(grid_w=600, sun_w=last_w)
+    clock.monotonic.return_value = later_s
+    publish(grid_w=600, sun_w=None)
+    seen = link.read(0)
+    assert seen.is_load_known == is_known
+    assert as_english(seen.notes) == (() if is_known else ("sun_w has no value on telemetry",))
+
+
+@pytest.mark.parametrize(
+    ("has_sun", "had_values", "is_known"),
+    [(None, True, False), (None, False, True), (True, False, False), (False, True, True)],
+)
+def test_a_restart_does_not_forget_the_solar_sensor(monkeypatch, tmp_path, has_sun, had_values, is_known):
+    link, publish, _ = listening(monkeypatch, record=DeviceRecord(tmp_path))
+    publish(grid_w=600, sun_w=1_400 if had_values else None)
+    assert link.read(0).is_load_known
+    link, publish, _ = listening(monkeypatch, record=DeviceRecord(tmp_path), has_sun=has_sun)
+    publish(grid_w=600)
+    assert link.read(0).is_load_known == is_known
+
+
+@pytest.mark.parametrize("values", [{}, {"battery_w": None, "stored_wh": None}])
+def test_a_battery_that_has_never_given_a_value_is_unknown(monkeypatch, values):
+    link, publish, _ = listening(monkeypatch)
+    home = Household(home="anna", meter="m", battery=HomeBattery(capacity_kwh=10, power_kw=5))
+    publish(grid_w=600, **values)
+    assert Guard(link, home, zone=UTC).read(0).unavailable == ("battery_w", "stored_wh")
 
 
 def link_with_message(monkeypatch, *, late_s):
