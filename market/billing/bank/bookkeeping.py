@@ -307,7 +307,7 @@ def _write_off_sums(rows: Sequence[WriteOffRow]) -> Iterator[Sum]:
 
 def _gaps(month: str, journal: Journal) -> Iterator[Message]:
     """Yield a message for each missing bank statement of the month; control sums cannot detect that."""
-    days = [each.last_day for each in journal.statements if each.last_day]
+    days = [each.last_day for each in journal.statements if each.last_day and each.has_all_payments]
     for day in (each.last_day for each in journal.after_gaps() if each.last_day):
         before = max((each for each in days if each < day), default=day)
         if _cut(before, month) <= month <= _cut(day, month):

@@ -135,6 +135,11 @@ class Summary(Record, frozen=True, kw_only=True):
     closing_cents: int | None = None
     first_day: date | UnsetType = UNSET
 
+    @property
+    def has_all_payments(self) -> bool:
+        """Whether it lists every payment up to its last day; a notification tells only of some."""
+        return self.source is not MovementSource.NOTIFICATION
+
 
 class JournalStep(Record, frozen=True, kw_only=True):
     """One file of the journal.
@@ -245,7 +250,12 @@ class Journal:
     @property
     def last_day(self) -> date | None:
         """The last day that any statement covers. A statement never counts beyond the day it was booked."""
-        days = ((each.last_day, step.booked_on) for step in self.steps for each in step.statements)
+        days = (
+            (each.last_day, step.booked_on)
+            for step in self.steps
+            for each in step.statements
+            if each.has_all_payments
+        )
         return max((min(stated, booked_on) for stated, booked_on in days if stated), default=None)
 
 

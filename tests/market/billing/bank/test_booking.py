@@ -85,6 +85,14 @@ async def test_equal_payments_in_two_notifications_are_the_two_of_the_statement(
     assert office.standing(4) == ("part-paid", 1_300, -1_000)
 
 
+async def test_a_notification_does_not_say_how_far_the_statements_reach(office):
+    await office.book(transfer(1_300, "Invoice 4", day="2026-03-11", **TOM), day="2026-03-11")
+    await office.book(
+        transfer(500, "Invoice 4", day="2026-03-12", **TOM), day="2026-03-12", kind=54, name="N-1"
+    )
+    assert read_journal(office.folder).last_day == date(2026, 3, 11)
+
+
 @pytest.mark.parametrize("is_lump_first", [True, False])
 async def test_a_notification_gives_the_details_of_a_lump(office, is_lump_first):
     parts = detail(2_900, ref="invoice-1", reason="AM04"), detail(1_600, ref="invoice-2", reason="MD06")
