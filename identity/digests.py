@@ -15,6 +15,7 @@ P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC
 
 CHAIN_ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,49}")
 CHAIN_ID_RULE: Final = "write 1 to 50 letters, digits, '.', '_' or '-', first a letter or digit"
+LOAD_TEST_MARK: Final = "loadtest"
 
 LFDI_BYTES = 20
 SFDI_HEX_DIGITS = 9
@@ -24,6 +25,14 @@ def check_chain_id(chain_id: str) -> None:
     """Raise `InvalidRequest` unless this is a valid chain ID (the name of a ledger)."""
     if not CHAIN_ID.fullmatch(chain_id):
         raise InvalidRequest(f"chain id {chain_id[:80]!r}: {CHAIN_ID_RULE}")
+
+
+def is_for_load_tests(chain_id: str) -> bool:
+    """Return whether a ledger was made for load tests.
+
+    The mark is part of the chain ID, which every signature covers, so it cannot be added later.
+    """
+    return chain_id == LOAD_TEST_MARK or chain_id.startswith(f"{LOAD_TEST_MARK}-")
 
 
 def client_id(certificate: bytes) -> str:

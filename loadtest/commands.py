@@ -195,7 +195,7 @@ def run(
         str | None,
         typer.Option(
             rich_help_panel=EXISTING,
-            help="Chain id of the ledger, such as staging. It confirms that the test may issue money "
+            help="Chain id of the ledger, such as loadtest-north. It confirms that the test may issue money "
             "there. Default: none, so an existing ledger is refused.",
         ),
     ] = None,

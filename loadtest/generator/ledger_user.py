@@ -76,7 +76,7 @@ def _add_options(parser: ArgumentParser) -> None:
     ours.add_argument(
         "--ca-passphrase-file", help="File with the passphrase of that CA's key, if it has one."
     )
-    ours.add_argument("--chain-id", help="Refuse to load a ledger with another chain id, such as staging.")
+    ours.add_argument("--chain-id", help="Refuse to load a ledger with another chain id.")
     parser.add_argument(
         "--own-calls",
         action="store_true",

@@ -12,6 +12,7 @@ from chaincode.governance.messages import Validators
 from chaincode.governance.records import SeatStatus
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import load_roots
+from identity.digests import LOAD_TEST_MARK, is_for_load_tests
 from identity.passphrases import read_passphrase
 from loadtest.generator.arrivals import LoadError
 from network.client import Client, ClientError, Refused
@@ -94,8 +95,8 @@ def target_of(
     """Return the target that the options name, with defaults from a network's folder; raise `LoadError`."""
     if not chain_id:
         raise LoadError(
-            "--chain-id: a load test registers homes and issues money for good, so never run it on a ledger "
-            "that people trade on; confirm a staging ledger by giving its chain id"
+            "--chain-id: a load test registers homes and issues money for good, so give the chain id of "
+            f"a ledger that was made for it, such as {LOAD_TEST_MARK}-north"
         )
     if network is not None:
         gateways = gateways or gateway_addresses(NetworkFolder.open(network), organisation="")
@@ -127,7 +128,10 @@ def read_roots(path: Path) -> bytes:
 
 
 def check_gateways(addresses: Sequence[str], roots: bytes, *, chain_id: str | None, option: str) -> None:
-    """Raise `LoadError` unless all gateways answer for one ledger, which has `chain_id` if that is given."""
+    """Raise `LoadError` unless all gateways answer for one ledger that was made for load tests.
+
+    If `chain_id` is given, the ledger must have it. Each process with users calls this before it writes.
+    """
     genesis_hashes = set()
     for address in addresses:
         try:
@@ -139,6 +143,11 @@ def check_gateways(addresses: Sequence[str], roots: bytes, *, chain_id: str | No
             raise LoadError(
                 f"--chain-id {chain_id}: the gateway at {address} serves the ledger {ledger.chain_id}; "
                 "check that you have named the staging ledger"
+            )
+        if not is_for_load_tests(ledger.chain_id):
+            raise LoadError(
+                f"the ledger {ledger.chain_id} at {address} was not made for load tests, which issue money "
+                f"for good; make a new ledger whose chain id begins with {LOAD_TEST_MARK}-"
             )
         genesis_hashes.add(ledger.genesis_hash)
         if len(genesis_hashes) > 1:

@@ -11,6 +11,7 @@ from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import HTTPException, SecurityError
 
 from identity import files
+from identity.digests import is_for_load_tests
 from market.portal import description, health
 from market.portal.api import guard as api
 from market.portal.api.operations import PREFIX
@@ -143,6 +144,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     app.jinja_env.globals.update(
         uses_area_sun=lambda: portal.town.settings.solar_forecast is not None,
         legal=portal.town.settings.legal,
+        is_for_load_tests=is_for_load_tests(portal.town.settings.chain_id),
         has_sign_on=bool(portal.town.settings.sign_on),
     )
     app.jinja_env.globals.update(mode=portal.town.mode, is_offered=is_offered, in_place_of=in_place_of)

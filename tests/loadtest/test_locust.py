@@ -4,15 +4,21 @@ import json
 import re
 import subprocess
 import sys
+import time
 from collections import Counter
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from chaincode.api.execution import Status
+from identity.certificates import BACKDATE_S, Authority
 from loadtest.generator.process import Load, RunFailed, running_locust
-from loadtest.testbed.servers import Servers
+from loadtest.testbed.servers import Servers, serving
+from loadtest.testbed.staging import read_roots
 from network.chain.block import Block
+from network.client import Client
+from network.solo.start import create_ledger
 from network.transactions import decode
 from tests.loadtest.votes import vote_for
 from wattloom import DAY_S
@@ -164,3 +170,18 @@ def test_a_run_fails_if_a_worker_has_no_user_for_its_share_of_the_rate(servers):
     code, output = run_until([("ledger", "accounts:transfer", False)], command)
     assert code == 1
     assert "each worker needs a user" in output
+
+
+@pytest.mark.parametrize("way", [[], ["--processes=2"], ["--chain-id=valley"]])
+def test_locust_writes_nothing_to_a_ledger_that_was_not_made_for_load_tests(tmp_path, way):
+    authority = Authority.create("North", organisation="north", not_before_s=int(time.time()) - BACKDATE_S)
+    authority.save(tmp_path / "ca")
+    folder = create_ledger(tmp_path / "ledger", chain_id="valley", organisations=[authority])
+    with serving(folder) as (address, _process):
+        options = [f"--host={address}", f"--ledger={folder.path}", f"--organisation={tmp_path}/ca"]
+        command = locust(SimpleNamespace(locust_options=options), LOCUSTFILE, "--run-time=60s", *way)
+        ended = subprocess.run(command, capture_output=True, text=True)
+        with Client([address], ca_certificate=read_roots(folder.path)) as client:
+            assert client.describe().height == 0
+    assert ended.returncode == 1
+    assert f"the ledger valley at {address} was not made for load tests" in ended.stderr

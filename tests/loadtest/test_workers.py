@@ -35,7 +35,9 @@ def staging(engine_program, tmp_path_factory):
     spec = path / "consortium.yaml"
     founding = path / "founding.json"
     spec.write_text(
-        json.dumps({"chain_id": "staging", "organisations": MEMBERS, "base_port": reserve_hundred()[10]})
+        json.dumps(
+            {"chain_id": "loadtest-north", "organisations": MEMBERS, "base_port": reserve_hundred()[10]}
+        )
     )
     for name in MEMBERS:
         run("prepare", path / name, "--spec", spec, "--organisation", name)
@@ -107,7 +109,7 @@ def test_a_master_port_that_is_in_use_is_named():
 
 def test_two_workers_produce_a_report_on_a_founded_network(staging, start, tmp_path):
     master = start(
-        "wattloom loadtest run transfers --chain-id staging --expect-workers 2 --users 4 --seconds 1",
+        "wattloom loadtest run transfers --chain-id loadtest-north --expect-workers 2 --users 4 --seconds 1",
         f"--network={staging}/north",
     )
     file = CliRunner().invoke(app, ["locustfile", "transfers"]).stdout.strip()
@@ -122,7 +124,7 @@ def test_two_workers_produce_a_report_on_a_founded_network(staging, start, tmp_p
         assert step.counts.actions.count == step.usage.transactions > 0
     assert [process.kind for process in measured.full.usage.processes] == [Kind.GENERATOR] * 2
     for text in (output, (tmp_path / "loadtest.html").read_text()):
-        assert "transfers on staging (2 validators) sustained" in text
+        assert "transfers on loadtest-north (2 validators) sustained" in text
         assert "memory, MB" not in text
     with administrator_client(NetworkFolder(staging / "north"), "north") as client:
         issuers = client.evaluate("accounts:list_issuers", {}, dict)["items"]
@@ -132,12 +134,15 @@ def test_two_workers_produce_a_report_on_a_founded_network(staging, start, tmp_p
 
 def test_a_ledger_with_another_chain_id_is_refused(staging, tmp_path):
     options = [f"--network={staging}/north", "--chain-id=valley", f"--out={tmp_path}/report.html"]
-    assert_mistake(CliRunner().invoke(app, ["run", "transfers", *options]), "serves the ledger staging")
+    assert_mistake(
+        CliRunner().invoke(app, ["run", "transfers", *options]), "serves the ledger loadtest-north"
+    )
 
 
 def test_a_worker_that_cannot_begin_ends_the_run_with_its_reason(staging, start, tmp_path):
     master = start(
-        "wattloom loadtest run transfers --chain-id staging --expect-workers 1", f"--network={staging}/north"
+        "wattloom loadtest run transfers --chain-id loadtest-north --expect-workers 1",
+        f"--network={staging}/north",
     )
     start("locust --worker -f - --organisation nowhere")
     assert "nowhere/ca." in output_of(master, code=1)
