@@ -54,7 +54,7 @@ def import_homes(
     encoding: Annotated[
         str,
         typer.Option(
-            help=f"Encoding of a CSV file that is not in Unicode: {', '.join(CODE_PAGES)}. Default: "
+            help=f"Encoding of a CSV file that is not in Unicode, such as {', '.join(CODE_PAGES)}. Default: "
             "windows-1252 if all letters are usual in German or French; otherwise the import asks."
         ),
     ] = "",

@@ -285,6 +285,7 @@ TABLE = {
         POST /office/prices/members
         GET /office/prices/correction[.json]
         POST /office/prices/correction
+        POST /office/prices/example
         GET /office/tariff[.json]
         POST /office/tariff
         POST /office/grid-fee
