@@ -6,7 +6,7 @@ from market.billing.home_tariffs import choice_on
 from tests.lives.model.bank import payments_in
 from tests.lives.model.bills import amounts_until
 from tests.lives.model.prices import Choice, Prices
-from tests.lives.model.street import DAY, days_from
+from tests.lives.model.street import DAY, counted_wh, days_from, time_s
 from tests.lives.outcomes import require
 from tests.lives.rig.portal import opened_portal, sees_home
 
@@ -43,13 +43,33 @@ def home_prices(life):
             )
 
 
+def readings(life):
+    """Each home has the readings of its flat and its days, from the file that counts."""
+    street = life.street
+    homes = {
+        (home.name, day): home.flat
+        for day in days_from(life.first_day, life.today)
+        for home in street.homes_on(day)
+    }
+    if not life.is_news("readings", (homes, street.readings, life.market.folder)):
+        return
+    stored = life.market.readings()
+    for (home, day), flat in homes.items():
+        if street.is_measured(flat, day):
+            number = street.readings[flat, day]
+            right = [drawn_wh - fed_in_wh for drawn_wh, fed_in_wh in counted_wh(flat, day, number)]
+            found = stored.get(time_s(day), {}).get(home)
+            require(found and found.net_wh == right, "readings", f"{home} lacks {day} of file {number}")
+
+
 def documents(life):
     """An issued document never changes, and no number is left out."""
     found = life.market.documents()
     changed = [number for number, document in life.documents.items() if found.get(number) != document]
     require(not changed, "documents", f"these documents have changed or are lost: {changed}")
     require(set(found) == set(range(1, len(found) + 1)), "documents", f"the numbers are {sorted(found)}")
-    life.documents = found
+    if found != life.documents:
+        life.documents, life.last_document_on = found, life.today
 
 
 def bank_files(life):
@@ -93,8 +113,8 @@ def accounts(life):
 def control_sums(life):
     """Invoices, the bank and the ledger agree in the market's own bookkeeping."""
     booked = sum(each.is_booked for each in life.bank.payments)
-    if life.lacks_invoiced_bills:
-        return
+    if life.lacks_invoiced_bills or life.last_morning <= life.last_document_on:
+        return  # the ledger counts a set-off on the next morning
     if (
         life.market.service
         and life.documents
@@ -141,4 +161,4 @@ def access(life):
                 require(not sees_home(app, name), "access", f"{name} was removed, but sees the home")
 
 
-AFTER_EACH_STEP = (documents, bank_files, home_prices, accounts, control_sums, amounts, access)
+AFTER_EACH_STEP = (documents, bank_files, home_prices, readings, accounts, control_sums, amounts, access)

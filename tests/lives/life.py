@@ -50,12 +50,14 @@ class Life:
         # The world outside the market, which no restore takes back.
         self.bank = Bank()
         self.documents = {}
+        self.last_document_on = FIRST_DAY
         self.other_cents = Counter()  # each home's charges and credits
         self.meter_files = []
         self.exported_lists = []
         self.statements = []
         self.deposits = []
         self.private_offers = {}  # by the start of an hour
+        self.invitations = 0
         self.removed_residents = set()
         self.backup = None
         self.recovery_code = ""
@@ -97,7 +99,15 @@ class Life:
             self.market.close()
 
     def _copy(self, prepared):
-        for name in ("street", "last_morning", "bank", "meter_files", "recovery_code", "deposits"):
+        for name in (
+            "street",
+            "last_morning",
+            "bank",
+            "meter_files",
+            "recovery_code",
+            "deposits",
+            "invitations",
+        ):
             setattr(self, name, deepcopy(getattr(prepared, name)))
         self.market = Installation(
             shutil.copytree(prepared.market.folder, self.files / "town"), prepared.market.now_s
@@ -139,10 +149,7 @@ class Life:
         try:
             only_if(ACTIONS[action].when(self))
             only_if(
-                all(
-                    arguments[name] in self.street.homes
-                    for name in arguments.keys() & {"home", "buyer", "seller"}
-                )
+                all(arguments[name] in self.street.homes for name in arguments.keys() & {"home", "buyer"})
             )
             ACTIONS[action].run(self, **arguments)
         except Refused:
@@ -208,8 +215,10 @@ class Life:
 
     def write_in_vain(self, command, *words):
         """Run a command that must be refused."""
-        printed = self.read(command, *words, exit_codes=None)
+        before = self._contents()
+        printed = self.market.run(command, *words)
         require(printed.exit_code, "no refusal", f"{command} {words}: {printed}")
+        self._require_unchanged(before, f"the refused {command} {words}")
 
     def run_until_killed(self, command):
         """Call a function that runs a command. Return what it has printed, and whether it was killed."""

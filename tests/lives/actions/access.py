@@ -8,13 +8,14 @@ from tests.lives.rig.portal import PASSWORD, opened_portal, sees_home
 
 
 def residents(life):
-    return [name for name in life.street.residents if name not in life.removed_residents]
+    return list(life.street.residents)
 
 
 @action(2, home=present_homes)
 def invite_resident(life, home):
     link = re.search(r"/welcome/[\w-]+", life.write("invite", home, preview=None).stdout)[0]
-    name = f"resident{len(life.street.residents) + len(life.story)}"
+    name = f"resident{life.invitations}"
+    life.invitations += 1
     with opened_portal(life.market) as app:
         app.test_client().post(link, data={"name": name, "password": PASSWORD})
         require(sees_home(app, name), "access", f"{name} has accepted an invitation, but sees nothing")
@@ -25,4 +26,5 @@ def invite_resident(life, home):
 def remove_resident(life, name):
     only_if(name in residents(life))
     life.write("remove-user", name, preview="--dry-run")
+    del life.street.residents[name]
     life.removed_residents.add(name)

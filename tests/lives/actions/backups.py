@@ -123,6 +123,8 @@ def _take_model_back(life, backup, machine, *, has_bank_files):
     if machine == "empty":  # nothing tells the market that a home's only resident was removed
         sizes = Counter(life.street.residents.values())
         life.removed_residents -= {name for name, home in life.street.residents.items() if sizes[home] == 1}
+    for name in life.removed_residents:
+        life.street.residents.pop(name, None)
     if not has_bank_files:
         lost = [each for each in life.bank.payments if each.message_id not in {"", *backup.message_ids}]
         for payment in lost:

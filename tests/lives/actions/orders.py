@@ -2,7 +2,7 @@
 
 from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import OrderTerms, Side
-from tests.lives.actions import action, is_running, present_homes
+from tests.lives.actions import action, is_running
 from tests.lives.model.street import Trade, time_s
 from tests.lives.outcomes import only_if
 
@@ -14,22 +14,23 @@ def _has_books(life):
     return is_running(life) and life.street.kind == "peer-to-peer" and life.today in life.street.opened
 
 
-def sellers(life):
-    """Return the present homes. Those with panels come more often, but the others may sell too."""
-    homes = present_homes(life)
-    return homes + 3 * [name for name in homes if life.street.homes[name].flat == "roof"]
+def pairs(life):
+    """Return the buyers and sellers that can trade. The roof sells more often, but the others may too."""
+    street, service = life.street, life.market.service
+    homes = [home for home in street.homes_on(life.today) if street.is_inside(home, life.today)]
+    homes = [home for home in homes if service.account(home.name)]
+    found = [(buyer, seller) for buyer in homes for seller in homes if buyer is not seller]
+    found += 3 * [(buyer, seller) for buyer, seller in found if seller.flat == "roof"]
+    return [(buyer.name, seller.name) for buyer, seller in found]
 
 
-@action(
-    10, when=_has_books, buyer=present_homes, seller=sellers, hour=(15, 16, 17), energy_wh=(500, 1_500, 6_000)
-)
-def order(life, buyer, seller, hour, energy_wh):
-    """Let two families order the same energy for this afternoon, at a price on which they meet."""
+@action(6, when=_has_books, pair=pairs, hour=(15, 16, 17), energy_wh=(500, 1_500, 6_000))
+def order(life, pair, hour, energy_wh):
+    """Let a buyer and a seller order the same energy for this afternoon, at a price on which they meet."""
     street, start_s = life.street, time_s(life.today, hour)
-    only_if(buyer != seller and start_s not in street.orders and {buyer, seller} <= set(present_homes(life)))
-    only_if(all(street.is_inside(street.homes[name], life.today) for name in (buyer, seller)))
+    only_if(pair in pairs(life) and start_s not in street.orders)
+    buyer, seller = pair
     service, ledger = life.market.service, street.opened[life.today]
-    only_if(all(service.account(name) for name in (buyer, seller)))
     price = ledger.feed_in + (ledger.top - ledger.feed_in) // 4
     for home, side, cents in ((buyer, Side.BUY, price + ledger.fee), (seller, Side.SELL, price)):
         terms = OrderTerms(side=side, energy_wh=energy_wh, price_nano_per_wh=round(cents * NANO_PER_WH))

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from market.billing.pdf.invoice_pdf import _Invoice
+from market.households.readings import Source
 from market.storage.folder import Town
 from market.storage.ledger import extend_certificate
 from market.storage.settings import TEMPLATE
@@ -130,6 +131,10 @@ class Installation:
     def has_daily_bill(self, home):
         with closing(Town(self.folder).records()) as records:
             return any(each.party_id == f"town.{home}" for each in records.statements(0, self.now_s))
+
+    def readings(self):
+        with closing(Town(self.folder).records()) as records:
+            return records.readings(0, self.now_s, source=Source.METER)
 
     def tariff_choices(self):
         with closing(Town(self.folder).records()) as records:
