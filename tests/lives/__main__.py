@@ -8,7 +8,8 @@ from collections import Counter
 
 from market.service.serving import collect_garbage_rarely
 from tests.lives.actions import ACTIONS
-from tests.lives.machine import KINDS, live
+from tests.lives.life import KINDS
+from tests.lives.machine import live
 from tests.lives.story import as_test, shortened
 from wattloom import logs
 

@@ -7,6 +7,7 @@ from tests.lives.model.bank import payments_in
 from tests.lives.model.bills import amounts_until
 from tests.lives.model.prices import Choice, Prices
 from tests.lives.model.street import DAY, counted_wh, days_from, time_s
+from tests.lives.model.world import FIRST_DAY
 from tests.lives.outcomes import require
 from tests.lives.rig.portal import opened_portal, sees_home
 
@@ -17,7 +18,7 @@ NANO_PER_WH = 10_000
 def note_opened_days(life):
     """Check the prices of each day that the ledger has opened since the last call, and tell the model."""
     street, service = life.street, life.market.service
-    for day in days_from(life.first_day, life.day(7)):
+    for day in days_from(FIRST_DAY, life.day(7)):
         period = None if day in street.opened else service.call(service.market.period(day))
         if period is not None:
             rows = (period.shortfall_nano_per_wh, period.sharing.fee_nano_per_wh, period.surplus_nano_per_wh)
@@ -48,7 +49,7 @@ def readings(life):
     street = life.street
     homes = {
         (home.name, day): home.flat
-        for day in days_from(life.first_day, life.today)
+        for day in days_from(FIRST_DAY, life.today)
         for home in street.homes_on(day)
     }
     if not life.is_news("readings", (homes, street.readings, life.market.folder)):
@@ -133,7 +134,7 @@ def amounts(life):
     found.subtract(life.other_cents)
     if not _wrong_amounts(found, right) or not life.is_news("amounts", (right, found, life.market.folder)):
         return
-    run = life.read("invoices", "--json", exit_codes=(0, 1)).json
+    run = life.clerk.read("invoices", "--json", exit_codes=(0, 1)).json
     for each in run["invoices"]:
         found[each["home"]] += each["asked_cents"]
     for each in run["small"]:

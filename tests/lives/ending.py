@@ -44,7 +44,7 @@ def _move_everybody_out(life):
         tenant = life.street.tenants_of(flat)[-1]
         last = max(life.today, tenant.first, *life.street.meters[flat].changes)
         if tenant.last > last:
-            life.write("move", tenant.name, "--out", last, preview=None)
+            life.clerk.write("move", tenant.name, "--out", last, preview=None)
             tenant.last = last
     last_day = max(home.last for home in life.street.homes.values())
     days.wait(life, max((last_day - life.today).days, 0))
@@ -68,7 +68,7 @@ def _clear_accounts(life):
                 money.transfer(life, item)
             else:
                 with suppress(Refused):
-                    life.write("refund", item["number"], "--anyway", "--write", may_be_refused=True)
+                    life.clerk.write("refund", item["number"], "--anyway", "--write", may_be_refused=True)
                 life.check()
     money.hand_in_bank_files(life)
     if unbooked := [each.day for each in life.bank.payments if not each.is_booked]:
@@ -88,7 +88,9 @@ def _require_nothing_left(life):
         paid = sum(each.cents for each in life.bank.payments_of(home))
         require(paid == invoiced, "end", f"{home} has paid {paid} cents for documents of {invoiced}")
         if (deposited := int(purses.own_cents(life, home)) - LEDGER_ROUNDING_CENTS) > 0:
-            life.write("deposit", home, f"{deposited / 100:.2f}", "--reference=end", "--pay-back", "--write")
+            life.clerk.write(
+                "deposit", home, f"{deposited / 100:.2f}", "--reference=end", "--pay-back", "--write"
+            )
         account = life.market.service.account(home)
         left = (account.balance_nano / 10**7 if account else 0) + max(deposited, 0)
         is_right = abs(left - purses.own_cents(life, home)) <= LEDGER_ROUNDING_CENTS

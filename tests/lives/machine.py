@@ -11,10 +11,7 @@ from hypothesis.internal.conjecture import providers
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from tests.lives.actions import ACTIONS, SUBJECTS
-from tests.lives.life import Life
-
-KINDS = ("sharing", "peer-to-peer", "private")
-"""The last is a sharing market with private trades."""
+from tests.lives.life import KINDS, Life
 
 EMPHASES = (0, 1, 1, 3)
 """Each life leaves some subjects out, and dwells on others. Related steps then meet more often."""

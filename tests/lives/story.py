@@ -38,9 +38,9 @@ def shortened(result, *, within_s, without=()):
         return other if _kind_of(other.failure) == _kind_of(result.failure) else result
 
     actions = list(dict.fromkeys(action for action, _, _ in result.story))
-    others = [action for action in actions if action not in ("wait", result.story[-1][0])]
+    others = [action for action in actions if action not in ("wait", result.story[-1].action)]
     for some in (others, others[::2], others[1::2], *([each] for each in actions)):
-        result = without_steps({place for place, step in enumerate(result.story[:-1]) if step[0] in some})
+        result = without_steps({place for place, step in enumerate(result.story[:-1]) if step.action in some})
     for place in reversed(range(len(result.story) - 1)):
         result = without_steps({place})
     return result

@@ -13,7 +13,7 @@ def residents(life):
 
 @action(2, home=present_homes)
 def invite_resident(life, home):
-    link = re.search(r"/welcome/[\w-]+", life.write("invite", home, preview=None).stdout)[0]
+    link = re.search(r"/welcome/[\w-]+", life.clerk.write("invite", home, preview=None).stdout)[0]
     name = f"resident{life.invitations}"
     life.invitations += 1
     with opened_portal(life.market) as app:
@@ -25,6 +25,6 @@ def invite_resident(life, home):
 @action(3, writes=4, name=residents)
 def remove_resident(life, name):
     only_if(name in residents(life))
-    life.write("remove-user", name, preview="--dry-run")
+    life.clerk.write("remove-user", name, preview="--dry-run")
     del life.street.residents[name]
     life.removed_residents.add(name)

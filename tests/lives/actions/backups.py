@@ -34,7 +34,7 @@ def back_up(life):
     life.market.stop()
     folder = life.files / "backups"
     folder.mkdir(exist_ok=True)
-    life.write("backup", "--to", folder, "--keep", 2, preview=None)
+    life.clerk.write("backup", "--to", folder, "--keep", 2, preview=None)
     message_ids = {each.message_id for each in life.bank.payments if not each.is_file_lost}
     file = max(folder.glob("*.age"))
     life.backup = Backup(
@@ -82,8 +82,8 @@ def restore(life, machine, code="in one line"):
 
     last_invoice = ("--last-invoice", len(life.documents))
     words = (backup.file, market.folder, "--take-over", "--key", key, *(() if copy else last_invoice))
-    printed, was_killed = life.run_until_killed(lambda: run_command("restore", *words))
-    if was_killed and not (market.folder / "market.toml").exists():
+    printed = life.clerk.run_until_killed(lambda: run_command("restore", *words))
+    if printed is None and not (market.folder / "market.toml").exists():
         printed = run_command("restore", *words)
     require(printed is None or not printed.exit_code, "restore", printed)
     if life.has_private_trades:
@@ -92,12 +92,12 @@ def restore(life, machine, code="in one line"):
         has_survived = machine == "same" and backup.folder == old_folder
         require(not has_survived or _node_key(life) == node_key, "hold node", "the node has lost its key")
     if copy:
-        life.write("resume-invoices", *last_invoice, "--copy", copy, preview=None)
+        life.clerk.write("resume-invoices", *last_invoice, "--copy", copy, preview=None)
 
     _take_model_back(life, backup, machine, has_bank_files=copy is not None)
     start_service(life)
     if life.statements:
-        life.write("statement", *life.statements, "--write")
+        life.clerk.write("statement", *life.statements, "--write")
     for number in range(len(life.deposits)):
         with suppress(Refused):  # the backup has it
             book_deposit(life, number, may_be_refused=True)
@@ -118,7 +118,7 @@ def _write_code(life, code):
 def _take_model_back(life, backup, machine, *, has_bank_files):
     life.street = deepcopy(backup.street)
     life.last_morning = backup.last_morning
-    life.awaits_morning = True
+    life.awaits_morning = life.was_restored = True
     life.lacks_invoiced_bills |= has_bank_files
     if machine == "empty":  # nothing tells the market that a home's only resident was removed
         sizes = Counter(life.street.residents.values())

@@ -51,8 +51,8 @@ def _close_order_books(life):
 
 def work_until(life, until_s, **options):
     """Let the service do its duties. If it is killed, it starts again."""
-    if life.market.service.work_until(until_s, killed_at=life.killed_at, **options):
-        life.note_kill()
+    if life.market.service.work_until(until_s, killed_at=life.clerk.killed_at, **options):
+        life.clerk.note_kill()
         life.market.stop()
         life.market.start()
         life.market.service.work_until(until_s, **options)

@@ -6,6 +6,7 @@ from tests.lives.actions import action, all_homes
 from tests.lives.actions.prices import import_rows
 from tests.lives.model.prices import History
 from tests.lives.model.street import DAY, Home
+from tests.lives.model.world import FIRST_DAY
 from tests.lives.outcomes import only_if
 
 MAX_HOMES = 8
@@ -43,7 +44,7 @@ def _next_name(life, flat):
 
 @action(2, when=lambda life: "barn" not in life.street.meters, writes=10, day=(3, 1, 0, -2, -10))
 def add_flat(life, day):
-    first = max(life.day(day), life.first_day)
+    first = max(life.day(day), FIRST_DAY)
     add_homes(life, [new_home(life, _next_name(life, "barn"), "barn", first, has_mandate=True)])
 
 
@@ -67,12 +68,12 @@ def move(life, home, out, empty_days=0, has_mandate=True):
     only_if(max(life.street.meters[old.flat].changes) <= min(last, old.last))
     if empty_days is None:
         only_if(not later and len(life.street.homes_on(date.max)) > 2)
-        life.write("move", home, "--out", last, preview="--preview")
+        life.clerk.write("move", home, "--out", last, preview="--preview")
     else:
         first = last + (1 + empty_days) * DAY
         only_if(first <= later[0].last if later else len(life.street.homes) < MAX_HOMES)
         name = later[0].name if later else _next_name(life, old.flat)
-        life.write("move", home, "--out", last, "--next", name, "--in", first, preview="--preview")
+        life.clerk.write("move", home, "--out", last, "--next", name, "--in", first, preview="--preview")
         if not later:
             _welcome(life, old, last, new_home(life, name, old.flat, first, has_mandate=has_mandate))
         life.street.homes[name].first = first
@@ -86,7 +87,7 @@ def _welcome(life, old, last, new):
         planned = {day: cell for day, cell in history.changes.items() if day > last}
         new.cells[name] = History(history.on(last), planned)
     life.street.homes[new.name] = new
-    life.write(
+    life.clerk.write(
         "customer", new.name, *(f"--set={name}={cell}" for name, cell in details_of(new).items()), "--write"
     )
 
@@ -104,7 +105,7 @@ def cancel_move(life, home):
         and len(later) <= 1
         and max(life.street.meters[old.flat].changes) <= old.last
     )
-    life.write("move", home, "--stays", preview="--preview")
+    life.clerk.write("move", home, "--stays", preview="--preview")
     old.last = date.max
     for each in later:
         each.last = date.min
@@ -114,11 +115,11 @@ def cancel_move(life, home):
 @action(2, writes=4, home=all_homes)
 def change_bank_account(life, home):
     iban = life.bank.open_account(home)
-    life.write("customer", home, f"--set=iban={iban}", "--write")
+    life.clerk.write("customer", home, f"--set=iban={iban}", "--write")
     life.street.homes[home].iban = iban
 
 
 @action(1, home=all_homes, cell=("iban=AT003200000000000001", "tariff=Unknown", "feed_in_cents_per_kwh=-3"))
 def mistype_details(life, home, cell):
     """Type one good and one bad cell. Neither may be stored."""
-    life.write_in_vain("customer", home, "--set=email=new@example.org", f"--set={cell}", "--write")
+    life.clerk.write_in_vain("customer", home, "--set=email=new@example.org", f"--set={cell}", "--write")

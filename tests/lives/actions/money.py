@@ -12,7 +12,9 @@ from tests.market.billing.bank import statements as camt
 @action(4, when=is_running, writes=40)
 def write_invoices(life):
     documents = len(life.documents)
-    life.write("invoices", "--write", preview=None, exit_codes=(0, 1))  # the check of amounts previews them
+    life.clerk.write(
+        "invoices", "--write", preview=None, exit_codes=(0, 1)
+    )  # the check of amounts previews them
     only_if(len(life.market.documents()) > documents)
 
 
@@ -21,8 +23,17 @@ def write_document(life, home, kind, cents):
     only_if(life.street.homes[home].first < life.today)
     documents = len(life.documents)
     words = (home, f"{cents / 100:.2f}", "--text", "Meter test", "--write")
-    life.write(kind, *words, is_done=lambda: len(life.market.documents()) > documents)
+    life.clerk.write(kind, *words, is_done=lambda: len(life.market.documents()) > documents)
     life.other_cents[home] += round(cents * (1 + VAT)) * (1 if kind == "charge" else -1)
+    life.cancellable.append(documents + 1)
+
+
+@action(1, when=is_running, writes=12, number=lambda life: life.cancellable)
+def cancel_document(life, number):
+    only_if(number in life.cancellable)
+    life.clerk.write("cancel", number, "--write")
+    life.cancellable.remove(number)
+    life.other_cents[life.documents[number].home] -= life.documents[number].cents
 
 
 def _not_handed_in(life):
@@ -90,7 +101,7 @@ def book_statement(life):
     name = f"statement-{len(life.statements)}"
     xml = camt.document(*entries, name=name, iban=UTILITY_IBAN, opening=opening, day=life.today - DAY)
     life.statements.append(life.save(f"{name}.xml", xml.decode()))
-    life.write("statement", life.statements[-1], "--write")
+    life.clerk.write("statement", life.statements[-1], "--write")
     for each in payments:
         each.is_booked = True
 
@@ -112,7 +123,7 @@ def _entry(life, payment):
 @action(2, when=is_running, writes=4, number=lambda life: range(len(life.statements)))
 def book_statement_again(life, number):
     only_if(number < len(life.statements))
-    life.write("statement", life.statements[number], "--write")
+    life.clerk.write("statement", life.statements[number], "--write")
 
 
 def _has_booked(life):
@@ -134,20 +145,20 @@ def _follow_up(life, command, numbers, which, twice):
     """Order a payment for one of some invoices. A clerk who does it `twice` must not get two."""
     only_if(numbers)
     life.has_ordered_by_hand = True
-    life.write(command, numbers[which % len(numbers)], "--write", may_be_refused=True)
+    life.clerk.write(command, numbers[which % len(numbers)], "--write", may_be_refused=True)
     if twice:
-        life.write_in_vain(command, numbers[which % len(numbers)], "--write")
+        life.clerk.write_in_vain(command, numbers[which % len(numbers)], "--write")
 
 
 @action(2, when=lambda life: is_running(life) and life.documents, writes=8)
 def write_bank_files(life):
     """Write the files of waiting payments, and release those of which the bank has no file."""
-    waiting = life.read("bank-files", "--json", exit_codes=(0, 1)).json
+    waiting = life.clerk.read("bank-files", "--json", exit_codes=(0, 1)).json
     only_if(waiting["ready"] or waiting["waiting"])
     ordered = {each.reference for each in life.bank.payments if each.message_id}
     numbers = [each["number"] for each in waiting["waiting"] if f"invoice-{each['number']}" not in ordered]
     life.has_ordered_by_hand = True
-    life.write(
+    life.clerk.write(
         "bank-files",
         *(f"--release={each}" for each in numbers),
         "--write",
@@ -160,7 +171,7 @@ def write_bank_files(life):
 def send_reminders(life):
     before = set(life.market.folder.glob("invoices/reminders/*.json"))
     debtors = {item["home"] for item in open_items(life) if item["open_cents"] > 0}
-    life.write("remind", "--anyway", "--write", exit_codes=(0, 1))
+    life.clerk.write("remind", "--anyway", "--write", exit_codes=(0, 1))
     written = set(life.market.folder.glob("invoices/reminders/*.json")) - before
     only_if(written)
     require(

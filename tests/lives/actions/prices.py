@@ -47,7 +47,7 @@ def price_sheet(main, valid_from):
 @action(2, writes=6, supply=(28, 29.5, 32), feed_in=(5, 6, 7), day=(1, 5, 9, 15))
 def change_price_sheet(life, supply, feed_in, day):
     prices = Prices(supply, FIRST_MAIN_TARIFF.fee, feed_in)
-    life.write("change-tariff", life.save("new.yaml", price_sheet(prices, life.day(day))), "--write")
+    life.clerk.write("change-tariff", life.save("new.yaml", price_sheet(prices, life.day(day))), "--write")
     life.street.change_main_tariff(prices, life.day(day), life.today)
 
 
@@ -56,9 +56,9 @@ def lose_decimal_mark(life, home, where):
     """Type 1234 for 12.34 cents, or 823 for 8.23."""
     if where == "price sheet":
         sheet = price_sheet(FIRST_MAIN_TARIFF._replace(supply=1234), life.day(9))
-        life.write_in_vain("change-tariff", life.save("new.yaml", sheet), "--write")
+        life.clerk.write_in_vain("change-tariff", life.save("new.yaml", sheet), "--write")
     else:
-        life.write_in_vain("customer", home, "--set=feed_in_cents_per_kwh=823", "--write")
+        life.clerk.write_in_vain("customer", home, "--set=feed_in_cents_per_kwh=823", "--write")
 
 
 @action(6, writes=4, home=all_homes, cells=CHANGES, day=TYPED_DAYS, way=("command", "list", "export"))
@@ -71,7 +71,9 @@ def change_prices(life, home, cells, day=None, way="command"):
         typed["tariff_since"] = str(life.day(day))
     first = _first_day(life, home) if day is None else life.day(day)
     if way == "command":
-        life.write("customer", home, *(f"--set={column}={cell}" for column, cell in typed.items()), "--write")
+        life.clerk.write(
+            "customer", home, *(f"--set={column}={cell}" for column, cell in typed.items()), "--write"
+        )
     elif way == "list":
         import_rows(life, [{"home": home} | typed])
     else:
@@ -94,7 +96,7 @@ def _note_cells(life, home, cells, first):
 
 def _export(life):
     file = life.files / f"export-{len(life.story)}.csv"
-    life.read("export-homes", file)
+    life.clerk.read("export-homes", file)
     return list(csv.DictReader(io.StringIO(file.read_text(encoding="utf-8-sig"))))
 
 
@@ -103,7 +105,7 @@ def import_rows(life, rows):
     writer = csv.DictWriter(text, list({column: "" for row in rows for column in row}), delimiter=";")
     writer.writeheader()
     writer.writerows(rows)
-    life.write("import-homes", life.save("homes.csv", text.getvalue()), "--write")
+    life.clerk.write("import-homes", life.save("homes.csv", text.getvalue()), "--write")
 
 
 @action(2)

@@ -27,10 +27,24 @@ def _desk(life, home):
     return desk_of(life.market.service.market.town, home)
 
 
+def _families_nano(life):
+    """Return all money in the homes' accounts and purses, which their agents can only move."""
+    accounts = [life.market.service.account(home) for home in life.street.homes]
+    in_purses = sum(_desk(life, home).purses().total_nano for home in life.street.homes)
+    return in_purses + sum(account.balance_nano for account in accounts if account)
+
+
 def _work(life, is_done, patience_s=SHORT_PATIENCE_S):
     """Let the agents work, and tell the model of the trades that they have paid. Return their obstacle."""
     service = life.market.service
+    before_nano = _families_nano(life)
     obstacle = service.call(let_agents_work(service, is_done, patience_s=patience_s))
+    if obstacle is None and not life.was_restored:  # a restored node may still have purses to charge again
+        gained_nano = _families_nano(life) - before_nano
+        require(
+            not gained_nano or life.has_money_under_way, "purses", f"the families gain {gained_nano} nano"
+        )
+    life.has_money_under_way = obstacle is not None
     for start_s, trade in life.private_offers.items():
         sides = [each for home in (trade.buyer, trade.seller) for each in _desk(life, home).trades()]
         paid = [each.paid for each in sides if each.delivery.start == start_s and each.is_declared]
@@ -49,7 +63,7 @@ def deposit(life, home, cents):
 def book_deposit(life, number, *, may_be_refused=False):
     home, cents = life.deposits[number]
     words = (home, f"{cents / 100:.2f}", "--reference", f"transfer-{number}", "--write")
-    life.write("deposit", *words, may_be_refused=may_be_refused)
+    life.clerk.write("deposit", *words, may_be_refused=may_be_refused)
 
 
 def _buyers(life):

@@ -4,6 +4,7 @@ from datetime import datetime
 
 from tests.lives.actions import action
 from tests.lives.model.street import DAY, IMPOSSIBLE, ZONE, MeterFile, counted_wh, days_from, hours_of
+from tests.lives.model.world import FIRST_DAY
 from tests.lives.outcomes import only_if
 
 MAX_AGE_DAYS = 35
@@ -45,7 +46,7 @@ def put_into_inbox(life, day, some_flats):
 
 def import_file(life, file, *, may_be_refused=False):
     path = life.save(f"grid-{file.number:03d}.csv", _text_of(file))
-    life.write("readings", path, may_be_refused=may_be_refused)
+    life.clerk.write("readings", path, may_be_refused=may_be_refused)
     life.street.import_file(file)
     life.awaits_morning = True
 
@@ -65,7 +66,7 @@ def correct_readings(life, flat, day, days):
 
 def _missing(life, before):
     awaited = {key for file in life.street.inbox for key in file.meters}
-    lived = [key for flat in flats(life) for key in _lived_days(life, flat, life.first_day, before - DAY)]
+    lived = [key for flat in flats(life) for key in _lived_days(life, flat, FIRST_DAY, before - DAY)]
     return [key for key in lived if not life.street.is_measured(*key) and key not in awaited]
 
 
@@ -113,7 +114,7 @@ def import_future_readings(life, flat):
     tomorrow = life.day(1)
     only_if(flat in {home.flat for home in life.street.homes_on(tomorrow)})
     text = _text_of(MeterFile(-1, {(flat, tomorrow): life.street.meters[flat].on(tomorrow)}))
-    life.write_in_vain("readings", life.save("tomorrow.csv", text))
+    life.clerk.write_in_vain("readings", life.save("tomorrow.csv", text))
 
 
 @action(2, writes=8, flat=flats, day=(1, 0, -1, -4, -12), file_first=(False, True))
@@ -127,6 +128,6 @@ def change_meter(life, flat, day, file_first):
     if file_first and lived:
         file = new_file(life, lived, meter)
         life.market.run("readings", life.save(f"grid-{file.number:03d}.csv", _text_of(file)))
-    life.write("change-meter", tenants[0].name, meter, "--at", f"{first} 00:00", preview="--preview")
+    life.clerk.write("change-meter", tenants[0].name, meter, "--at", f"{first} 00:00", preview="--preview")
     life.street.change_meter(flat, first, meter)
     life.awaits_morning = True

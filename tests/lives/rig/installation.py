@@ -32,7 +32,9 @@ UTILITY = f"""utility:
   contact: office@example.org
 """
 
-NOT_COMPARED = re.compile(r"lock$|\.db(-wal|-shm)?$|^ledger/|^run/|^servers/|^private/|^identity/|^meters/")
+NOT_COMPARED = re.compile(
+    r"lock$|\.db(-wal|-shm)?$|^ledger/|^run/|^servers/|^private/|^identity/|^meters/|^inventory/"
+)
 """Files that hold no data, that are compared in another way, or that servers write at any time."""
 
 
