@@ -11,7 +11,8 @@ from typing import NamedTuple
 from tests.lives.actions import action, is_running
 from tests.lives.actions.days import MAX_STOP_DAYS, start_service
 from tests.lives.actions.purses import book_deposit
-from tests.lives.model.street import DAY, Street
+from tests.lives.model.street import DAY, Street, days_from
+from tests.lives.model.world import FIRST_DAY
 from tests.lives.outcomes import Refused, only_if, require
 from tests.lives.rig.commands import run_command
 
@@ -46,14 +47,18 @@ def back_up(life):
 
 
 def _can_restore(life):
-    """Tell whether a backup is young, and knows the homes and days of all invoices."""
+    """Tell whether a backup is young, and knows the homes and days of all invoices.
+
+    The model does not follow a month that stays as it was invoiced, because the restored ledger lacks days.
+    """
     backup = life.backup
     if backup is None or life.today - backup.last_morning > MAX_STOP_DAYS * DAY:
         return False
     if len(life.documents) == backup.documents:
         return True
     knows_homes = {each.home for each in life.documents.values()} <= backup.street.homes.keys()
-    return knows_homes and life.today.replace(day=1) - DAY <= max(backup.street.opened)
+    invoiced_days = days_from(FIRST_DAY, life.today.replace(day=1) - DAY)
+    return knows_homes and backup.street.opened.keys() >= set(invoiced_days)
 
 
 @action(
