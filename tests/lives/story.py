@@ -13,11 +13,11 @@ def as_test(result, without=()):
     failure = result.failure
     told = str(failure) if isinstance(failure, Fault) else "".join(traceback.format_exception(failure)[-8:])
     options = f", without={sorted(without)}" if without else ""
-    lines = [told, "", "def test_story():", f"    with Life({result.kind!r}{options}) as life:"]
+    lines = ["def test_story():", f"    with Life({result.kind!r}{options}) as life:"]
     for action, arguments, day in result.story:
         call = ", ".join(f"{name}={value!r}" for name, value in arguments.items())
         lines.append(f"        life.{action}({call})  # {day.day} {day:%B}")
-    return "\n".join(lines).replace("'", '"')
+    return "\n".join([told, "", "\n".join(lines).replace("'", '"')])
 
 
 def shortened(result, *, within_s, without=()):

@@ -3,9 +3,9 @@
 from datetime import datetime
 
 from tests.lives.actions import action
-from tests.lives.model.street import DAY, IMPOSSIBLE, ZONE, MeterFile, counted_wh, days_from, hours_of
+from tests.lives.model.street import DAY, IMPOSSIBLE, ZONE, MeterFile, counted_wh, days_from, hours_of, time_s
 from tests.lives.model.world import FIRST_DAY
-from tests.lives.outcomes import only_if
+from tests.lives.outcomes import only_if, require
 
 MAX_AGE_DAYS = 35
 """Nothing reaches further back, so that even after a stop the ledger can still correct its bills."""
@@ -114,7 +114,8 @@ def import_future_readings(life, flat):
     tomorrow = life.day(1)
     only_if(flat in {home.flat for home in life.street.homes_on(tomorrow)})
     text = _text_of(MeterFile(-1, {(flat, tomorrow): life.street.meters[flat].on(tomorrow)}))
-    life.clerk.write_in_vain("readings", life.save("tomorrow.csv", text))
+    life.market.run("readings", life.save("tomorrow.csv", text))
+    require(not life.market.readings().get(time_s(tomorrow)), "readings", f"{tomorrow} has readings already")
 
 
 @action(2, writes=8, flat=flats, day=(1, 0, -1, -4, -12), file_first=(False, True))

@@ -19,6 +19,7 @@ from tests.lives.rig.private_trades import prepare_node
 from tests.lives.rig.service import Service
 from tests.market.portal.conftest import QUICK_HASH, patient_portal
 from tests.market.storage.editing import with_kind
+from wattloom import DAY_S
 from wattloom.ports import free_address, free_ports
 
 UTILITY_IBAN = "AT483200000012345864"
@@ -136,7 +137,7 @@ class Installation:
 
     def readings(self):
         with closing(Town(self.folder).records()) as records:
-            return records.readings(0, self.now_s, source=Source.METER)
+            return records.readings(0, self.now_s + 7 * DAY_S, source=Source.METER)
 
     def tariff_choices(self):
         with closing(Town(self.folder).records()) as records:

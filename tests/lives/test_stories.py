@@ -1,0 +1,43 @@
+"""Stories that the search has told, or could tell. Paste each new one here when its fault is fixed."""
+
+from datetime import date
+
+import pytest
+
+from tests.lives.life import Life, Step
+from tests.lives.machine import Result
+from tests.lives.outcomes import Fault
+from tests.lives.story import as_test, shortened
+
+
+def test_a_price_that_a_restore_has_lost_is_corrected_back():
+    with Life("peer-to-peer") as life:
+        life.back_up()
+        life.change_prices(home="ann", cells={"feed_in": "12.5"}, day=-4, way="list")
+        life.wait(days=1)
+        life.write_invoices()
+        life.restore(machine="empty", killed_at=40)
+        life.deliver_late_readings()
+        life.wait(days=5)
+        first, correction = (each.cents for _, each in sorted(life.documents.items()) if each.home == "ann")
+    assert first < first + correction < 0
+
+
+def test_a_fault_is_told_as_a_short_test_that_repeats_it(monkeypatch):
+    monkeypatch.setattr("market.office.homes.handover.inherited_after", lambda *_: ())
+    steps = (
+        ("export_list", {}),
+        ("change_prices", {"home": "ann", "cells": {"tariff": "Green"}, "day": -4}),
+        ("change_bank_account", {"home": "bob"}),
+        ("move", {"home": "ann", "out": 1}),
+    )
+    story = [Step(action, arguments, date(2026, 1, 31)) for action, arguments in steps]
+
+    short = shortened(Result("sharing", story, failure=Fault("home_prices", "")), within_s=1_000)
+
+    assert [step.action for step in short.story] == ["change_prices", "move"]
+    printed = as_test(short)
+    names = {"Life": Life}
+    exec(printed[printed.index("def test_story") :], names)
+    with pytest.raises(Fault, match="home_prices: roof3, 2026-02-02"):
+        names["test_story"]()
