@@ -13,6 +13,7 @@ from chaincode.governance.messages import (
     MAX_TEXT_CHARS,
     Action,
     BookPayment,
+    KnownAction,
     LaterAction,
     Proposal,
     ProposalNumber,
@@ -56,8 +57,24 @@ def load_action(ctx: Context, proposal: Proposal) -> ProposedAction:
     return ProposedAction(action=proposal.action, text=proposal.text)
 
 
-def read_action(ctx: Context, request: ProposalNumber) -> ProposedAction:
+def read_action(ctx: Context, request: ProposalNumber) -> KnownAction:
     """Show a proposal's action, including the kinds for which `Proposal` holds an empty `set_parameters`.
+
+    A `book_payment` stays an empty `set_parameters` with its summary; `read_any_action` shows it.
+
+    Raises
+    ------
+    NotFound : no such proposal
+    """
+    proposal = ctx.state.get(keys.proposal(request.number), Proposal)
+    proposed = load_action(ctx, proposal)
+    if isinstance(proposed.action, BookPayment):
+        return KnownAction(action=PLACEHOLDER, text=proposal.text)
+    return KnownAction(action=proposed.action, text=proposed.text, meters=proposed.meters)
+
+
+def read_any_action(ctx: Context, request: ProposalNumber) -> ProposedAction:
+    """Show a proposal's action, of whatever kind it is.
 
     Raises
     ------

@@ -236,6 +236,14 @@ class ProposedAction(Record, frozen=True, kw_only=True):
     meters: int = 0
 
 
+class KnownAction(Record, frozen=True, kw_only=True):
+    """A `ProposedAction` of the kinds that rules 9 have. Released programs read it, so it must not grow."""
+
+    action: Action | RemoveManufacturer | SetPluginBudget
+    text: Text
+    meters: int = 0
+
+
 class CastVote(Record, frozen=True, kw_only=True):
     """The vote of the caller's organisation."""
 

@@ -237,7 +237,11 @@ def proposed_action(client: Client, proposal: Proposal) -> ProposedAction:
     if proposal.action != PLACEHOLDER:
         return ProposedAction(action=proposal.action, text=proposal.text)
     number = ProposalNumber(number=proposal.number)
-    return client.evaluate("governance:read_action", number, whole(ProposedAction))
+    proposed = client.evaluate("governance:read_action", number, whole(ProposedAction))
+    if proposed.action != PLACEHOLDER:
+        return proposed
+    # Only rules 10 have such an action, and this query.
+    return client.evaluate("governance:read_any_action", number, whole(ProposedAction))
 
 
 def proposal_row(view: ProposalView) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ def leave_command(
         typer.Option(
             parser=date.fromisoformat,
             metavar="DAY",
-            help="Last day that your market delivers, such as 2027-03-31. Required unless you stay.",
+            help="Last day that your market delivers, such as 2027-03-31. Default: none, for --stay.",
         ),
     ] = None,
     stay: Annotated[bool, typer.Option("--stay", help="Take back the last day that you have named.")] = False,

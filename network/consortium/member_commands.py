@@ -92,8 +92,8 @@ def admit_command(
         str | None,
         typer.Option(
             metavar="NODE",
-            help="With --validator, the validator whose seat it takes, such as west-1. This works while that "
-            "node is down. Default: it gets a further seat.",
+            help="Validator whose seat the newcomer takes with --validator, such as west-1. This works while "
+            "that node is down. Default: it gets a further seat.",
         ),
     ] = None,
 ) -> None:

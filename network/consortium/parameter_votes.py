@@ -12,14 +12,12 @@ from chaincode.accounts.records import Issuer, PageOfOrganisations
 from chaincode.api.versions import NAMED_PARAMETERS_ONLY
 from chaincode.governance.later_actions import PLACEHOLDER
 from chaincode.governance.messages import (
-    AnyAction,
     PageRequest,
     ParameterChanges,
     Parameters,
     Proposal,
     ProposalNumber,
     Propose,
-    ProposedAction,
     RemoveOrganisation,
     SetIssuingLimit,
     SetParameters,
@@ -33,6 +31,7 @@ from network.chain.genesis import ConsensusParams
 from network.client import Client, Refused, list_all, whole
 from network.consortium.checklist import read_checklist
 from network.consortium.errors import LeavingRefused
+from network.consortium.governance import proposed_action
 from network.consortium.parameter_risks import risk_warnings
 from wattloom.messages import Message, message_of, prefixed
 from wattloom.terminal import tell, warn
@@ -139,10 +138,7 @@ def changes_of(client: Client, proposal: Proposal, genesis: ConsensusParams | No
 
 
 def _other_changes(client: Client, proposal: Proposal) -> list[Change]:
-    action: AnyAction = proposal.action
-    if action == PLACEHOLDER:
-        number = ProposalNumber(number=proposal.number)
-        action = client.evaluate("governance:read_action", number, whole(ProposedAction)).action
+    action = proposed_action(client, proposal).action
     if isinstance(action, SetIssuingLimit):
         issuers = list_all(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
         limits_nano = {each.organisation: each.limit_nano for each in issuers}

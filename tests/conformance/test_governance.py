@@ -24,6 +24,7 @@ from chaincode.governance.messages import (
     ProposalNumber,
     ProposalView,
     Propose,
+    ProposedAction,
     ReinstateValidator,
     RemoveValidator,
     SetObservers,
@@ -213,6 +214,10 @@ def test_a_member_names_its_last_day_and_leaves_with_a_final_statement(town, ass
         assert north.query("escrow:read_member_purses", named, MemberPurses).total_nano == 0
     assert north.query("governance:read_departure", named, Departure).final.debts == []
     assert "ab" * 20 not in north.query("governance:read_observer_owners", None, ObserverOwners).owners
+    first = ProposalNumber(number=1)
+    assert north.query("governance:read_any_action", first, ProposedAction) == north.query(
+        "governance:read_action", first, ProposedAction
+    )
     assert not north.query("escrow:read_term_status", None, TermStatus).is_next_due
 
 

@@ -22,6 +22,7 @@ from chaincode.governance.messages import CastVote, Proposal, Propose, Upgrade
 from chaincode.governance.records import Software
 from chaincode.installed import RULES
 from chaincode.metering.records import PeriodRef
+from identity.backups.recovery_code import RecoveryCode
 from identity.certificates import BACKDATE_S, Authority
 from market.households.readings import Reading, Source
 from market.portal.people.accounts import Accounts
@@ -148,6 +149,8 @@ def make_markets(old, address):
         old.run(
             f"market init {name} --time-zone +01:00 --tariff data/tariff.yaml {reach} --authority ca/{name}"
         )
+        [code] = old.run(f"market recovery-code {name}")
+        RecoveryCode(old.folder / name / "keys").confirm(code)  # or the market's status fails
         settings = old.folder / name / "market.toml"
         settings.write_text(settings.read_text().replace("slot_minutes = 15", "slot_minutes = 60"))
     lines = []

@@ -13,6 +13,7 @@ from tests.releases import vectors
 from tests.releases.shell import RELEASES, unpack
 
 ONLY_IN_CALLS = {version: {"metering:drop_offer", "transactive:enter_joint"} for version in (4, 5, 6, 7, 8)}
+ONLY_IN_CALLS[9] = ONLY_IN_CALLS[8] | {"existence:open_early_epoch", "metering:reopen_period"}
 ONLY_IN_LEDGERS = {
     4: {"accounts:book_debt_statement", "registry:record_log_head"},
     5: {"accounts:book_debt_statement", "registry:record_log_head", "governance:declare_packages"},
@@ -25,6 +26,7 @@ ONLY_IN_LEDGERS = {
     },
 }
 ONLY_IN_LEDGERS[7] = ONLY_IN_LEDGERS[8] = ONLY_IN_LEDGERS[6]
+ONLY_IN_LEDGERS[9] = ONLY_IN_LEDGERS[6] | {"registry:publish_servers"}
 """By version of the rules, the functions that succeed in only one of the two kinds of record."""
 
 

@@ -18,6 +18,7 @@ NOT_RUN = {
     "wattloom home check --json": "needs devices",
     "wattloom market approvals --json": "needs a request under four eyes",
     "wattloom market charters --json": "needs two utilities on one ledger",
+    "wattloom market held-readings --json": "needs readings that are too high for their connection",
     "wattloom market late-corrections --json": "needs new readings of a day that the ledger has closed",
     "wattloom market meters --json": "needs an enrolled meter",
     "wattloom market recertify --json": "needs a network whose members have replaced a CA",
@@ -27,8 +28,11 @@ NOT_RUN = {
 }
 """Commands that print JSON and are in no scenario."""
 
-EMPTY_LISTS = {"wattloom market replay --json $.losers[]: is gone"}
-"""Lists that are still printed, but whose items the scenario does not produce: here no home loses."""
+EMPTY_LISTS = {
+    "wattloom market replay --json $.losers[]: is gone",
+    "wattloom network status --json $.unheard[]: is gone",
+}
+"""Lists that the scenario may leave empty: no home loses, and all validators are heard."""
 
 FOLLOW_NEWEST_RULES = {
     "chaincode.api:Block",

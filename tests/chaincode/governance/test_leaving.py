@@ -13,7 +13,16 @@ from chaincode.escrow.purses import MemberPurses
 from chaincode.escrow.statements import purse_id
 from chaincode.governance.consensus import observer_admitted
 from chaincode.governance.errors import TooManyObservers
-from chaincode.governance.messages import BookPayment, SetIssuingLimit, SetObservers, Status
+from chaincode.governance.later_actions import PLACEHOLDER
+from chaincode.governance.messages import (
+    BookPayment,
+    KnownAction,
+    ProposalNumber,
+    ProposedAction,
+    SetIssuingLimit,
+    SetObservers,
+    Status,
+)
 from chaincode.governance.records import Admission, ObserverOwners
 from chaincode.metering.records import OpenPeriod
 from chaincode.registry.records import LastDay, OrganisationId
@@ -232,3 +241,18 @@ def test_a_former_member_cannot_sign_purses_that_nobody_has_paid_for():
     world.advance_to(world.term.ends_at_s + 1)
     with pytest.raises(NotAPurse):
         world.submit(escrow.ANN, "escrow:reclaim", escrow.reclaiming("a", world.time_s + 60, opening=opening))
+
+
+def test_the_last_release_can_read_a_proposal_that_books_a_payment():
+    ledger = TradingMembers({"north": 5, "south": 1, "hill": 1})
+    ledger.pay("north", "hill", 40 * EUR)
+    ledger.remove("hill")
+    payment = BookPayment(debtor="north", creditor="hill", amount_nano=40 * EUR)
+    number = ProposalNumber(number=ledger.propose("north", payment))
+    known = ledger.evaluate(admin("south"), "governance:read_action", number, KnownAction)
+    assert known.action == PLACEHOLDER
+    assert known.text.startswith("book_payment of 40000000000 nano from north to hill")
+    assert (
+        ledger.evaluate(admin("south"), "governance:read_any_action", number, ProposedAction).action
+        == payment
+    )
