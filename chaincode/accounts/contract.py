@@ -22,7 +22,13 @@ from chaincode.accounts.records import (
 )
 from chaincode.api import AlreadyExists, Context, Contract, Forbidden, InvalidArgument, Page
 from chaincode.api.records import organisation_of
-from chaincode.api.versions import ACCOUNTS_READ_TOGETHER, CURRENCIES_STATED, DUES_RESERVED, PLUGINS_GUARDED
+from chaincode.api.versions import (
+    ACCOUNTS_READ_TOGETHER,
+    CURRENCIES_STATED,
+    DEBT_INVOICES_BOOKED,
+    DUES_RESERVED,
+    PLUGINS_GUARDED,
+)
 
 accounts = Contract("accounts", summary="Balances of the members in whole nano-units of the currency.")
 
@@ -262,6 +268,7 @@ def list_debts(ctx: Context, request: PageOfOrganisations) -> Page[Debt]:
 accounts.transaction(roles=["settlement-agent"])(issuing.confirm_debt_paid)
 accounts.query(roles=OVERSEERS, since=3)(debts.read_debt_statement)
 accounts.transaction(roles=["settlement-agent"], since=3)(debts.book_debt_statement)
+accounts.transaction(roles=["settlement-agent"], since=DEBT_INVOICES_BOOKED)(debts.book_debt_invoice)
 accounts.transaction(roles=["utility"], since=CURRENCIES_STATED)(currencies.state_currency)
 accounts.query(since=CURRENCIES_STATED)(currencies.read_currencies)
 accounts.timer(deposits.expire_deposit, since=PLUGINS_GUARDED)

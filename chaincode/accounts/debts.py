@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from chaincode.accounts import issuing, keys
 from chaincode.accounts.errors import LessOwed
-from chaincode.accounts.records import CONFIRMED, PAID, Debt, DebtDay, DebtLine, sum_lines
+from chaincode.accounts.records import CONFIRMED, ENERGY, PAID, Debt, DebtDay, DebtLine, sum_lines
 from chaincode.api import AlreadyExists, Context, InvalidArgument, Record
 from chaincode.api.records import Name, PositiveAmountNano, decode
 from wattloom import DAY_S
@@ -35,6 +35,15 @@ class BookDebtStatement(Record, frozen=True, kw_only=True):
     debtor: Name
     until_day: Day
     amount_nano: PositiveAmountNano
+
+
+class BookDebtInvoice(Record, frozen=True, kw_only=True):
+    """The total paid so far for the invoiced lines from `from_day` up to, but excluding, `until_day`."""
+
+    debtor: Name
+    from_day: Day
+    until_day: Day
+    paid_nano: PositiveAmountNano
 
 
 class DebtBooking(Record, frozen=True, kw_only=True):
@@ -148,6 +157,48 @@ def book_debt_statement(ctx: Context, request: BookDebtStatement) -> DebtBooking
     ctx.state.put(keys.of_pair("debt_booking", first, second, day), booking)
     ctx.emit("debt_statement_booked", booking)
     return booking
+
+
+def book_debt_invoice(ctx: Context, request: BookDebtInvoice) -> None:
+    """Record how much another organisation has paid so far for the new lines of some days, without VAT.
+
+    Payments by bank and provisions for private energy are not among those lines. Only the increase over the
+    total that was booked before counts, so a repetition changes nothing. The creditor books, who alone can
+    lose by a wrong amount. A provision or another month may leave it in debt afterwards.
+
+    Raises
+    ------
+    InvalidArgument : the debtor is the caller's organisation, or the last day is not over
+    LessOwed : the lines add up to less
+    IssuingLimitReached : the caller's organisation, which holds that money now, would exceed its limit
+    """
+    # READ
+    debtor, creditor = request.debtor, ctx.caller.organisation
+    days = DebtDays(debtor=debtor, creditor=creditor, from_day=request.from_day, until_day=request.until_day)
+    found = read_debt_statement(ctx, days)
+    invoiced_nano = _total(filter(is_invoiced, found.lines))
+    key = keys.debt_invoice(debtor, creditor, request.until_day)
+    before = ctx.state.find(key, BookDebtInvoice)
+    more_nano = request.paid_nano - (0 if before is None else before.paid_nano)
+    # CHECK
+    if not found.is_final:
+        raise InvalidArgument(reason="the statement's last day is not over")
+    if invoiced_nano < request.paid_nano:
+        raise LessOwed(debtor=debtor, owed_nano=max(invoiced_nano, 0))
+    # WRITE
+    if more_nano > 0:
+        issuing.owe_within_limit(ctx, creditor, debtor, more_nano, kind=PAID)
+        ctx.state.put(key, request)
+
+
+def is_provision(line: DebtLine) -> bool:
+    """Tell whether a line is for private energy, which the ledger has rounded up."""
+    return (line.contract, line.kind) == ("escrow", ENERGY)
+
+
+def is_invoiced(line: DebtLine) -> bool:
+    """Tell whether a line belongs on an invoice: it is neither a payment by bank nor a provision."""
+    return line.kind not in (PAID, CONFIRMED) and not is_provision(line)
 
 
 def _total(lines: Iterable[DebtLine]) -> int:

@@ -43,6 +43,11 @@ def of_pair(kind: str, first: str, second: str, day: int) -> str:
     return keys.join(kind, first, second, keys.number(day))
 
 
+def debt_invoice(debtor: str, creditor: str, until_day: int) -> str:
+    """`debt_invoice/<debtor>/<creditor>/<day>`: what is booked for the invoice that ends before that day."""
+    return keys.join("debt_invoice", debtor, creditor, keys.number(until_day))
+
+
 def deposit(contract: str, deposit_id: str) -> str:
     """`deposit/<contract>/<id>`: money that a plug-in holds. The ID may itself be a key of several parts."""
     return keys.join("deposit", contract, *deposit_id.split(keys.SEPARATOR))

@@ -294,6 +294,9 @@ MEMBERS_LEAVE_IN_ORDER: Final = 10
 TERMS_FOLLOW_MEMBERS: Final = 10
 """An admission or a removal lets the next term of hold nodes begin early, so more than two terms can run."""
 
+DEBT_INVOICES_BOOKED: Final = 10
+"""A creditor books the payment of one month's new lines, whatever else the organisations owe each other."""
+
 CURRENCIES_STATED: Final = 10
 """A utility states its currency. Parties of two organisations with different ones cannot trade or pay."""
 

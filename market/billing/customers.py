@@ -1,5 +1,6 @@
 """The parties of an invoice: the utility, and its customers with their bank details and languages."""
 
+import re
 import unicodedata
 from datetime import date
 from decimal import Decimal
@@ -223,11 +224,70 @@ class Customer(Record, frozen=True, kw_only=True, weakref=True):
         return (self.since or day) <= day <= (self.until or day)
 
 
+class Partner(Record, frozen=True, kw_only=True):
+    """Another utility on the ledger, as the documents of its monthly statements name it.
+
+    Fields
+    ------
+    vat_percent, reverse_charge : how energy is taxed between you; give one, the same on both sides
+    """
+
+    name: Text
+    address: Address
+    iban: str = ""
+    bic: Bic = ""
+    vat_id: Annotated[str, Meta(max_length=35)] = ""
+    email: Annotated[str, Meta(max_length=254)] = ""
+    language: Language = Language.ENGLISH
+    vat_percent: Decimal | None = None
+    reverse_charge: bool = False
+
+    def __post_init__(self) -> None:
+        if self.iban:
+            _require_iban(self.iban)
+        percent = self.vat_percent
+        is_rate = percent is not None and percent.is_finite() and 0 <= percent < 100
+        if not (percent is None if self.reverse_charge else is_rate):
+            raise WrongField(
+                "vat_percent",
+                "write either the rate that you have agreed, such as 20, or reverse_charge: true",
+            )
+        if (percent or self.reverse_charge) and not self.vat_id:
+            raise WrongField("vat_id", "is needed for VAT and for reverse charge; ask the other utility")
+
+    def as_customer(self) -> Customer:
+        """Return the partner as the holder of an account. It has no mandate, so it pays by transfer."""
+        return Customer(
+            name=self.name,
+            address=self.address,
+            iban=self.iban,
+            bic=self.bic,
+            vat_id=self.vat_id,
+            email=self.email,
+            language=self.language,
+        )
+
+
+def partner_account(organisation: str) -> str:
+    """Return the name that stands for a partner where documents and accounts name a home."""
+    return f"partner-{organisation}"
+
+
 class Customers(Record, frozen=True, kw_only=True):
-    """A utility and its homes, by the names that they have in readings."""
+    """A utility and its homes, by their names in readings; `partners` go by their names on the ledger."""
 
     utility: Utility
     homes: dict[str, Customer] = {}  # noqa: RUF012 - msgspec copies it
+    partners: dict[str, Partner] = {}  # noqa: RUF012 - msgspec copies it
+
+    @property
+    def partner_accounts(self) -> dict[str, Customer]:
+        """The partners as customers, by the names of their accounts."""
+        return {partner_account(name): partner.as_customer() for name, partner in self.partners.items()}
+
+    def holder_of(self, account: str) -> Customer | None:
+        """Return the customer of a home, or the partner that has an account of this name."""
+        return self.homes.get(account) or self.partner_accounts.get(account)
 
 
 class MarketCustomers(Customers, frozen=True, kw_only=True):
@@ -256,6 +316,9 @@ def read_customers(file: Path) -> Customers:
 
 def _refuse_slips(customers: Customers) -> None:
     """Refuse entries that would silently lose an invoice. Invoices already issued are not checked."""
+    for name in customers.partners:
+        if not re.fullmatch(r"[a-z0-9][a-z0-9-]{0,55}", name):
+            raise WrongField(("partners", name), "write the member's name on the ledger, such as east")
     spelled: dict[str, str] = {}
     for home, customer in customers.homes.items():
         if (other := spelled.setdefault(home.strip().casefold(), home)) != home:

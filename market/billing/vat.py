@@ -37,6 +37,9 @@ class Treatment(NamedTuple):
     needs_ids: bool = False
 
 
+REVERSE_CHARGE: Final = "reverse-charge"
+"""The treatment of energy between utilities that have chosen it; it names no country's law."""
+
 TREATMENTS: Final = {
     "private": Treatment(later("Private person, no VAT"), Decimal(0)),
     "at-small-business": Treatment(
@@ -65,6 +68,12 @@ TREATMENTS: Final = {
     ),
     "ch-vat-8.1": Treatment(
         later("Switzerland: standard rate"), Decimal("8.1"), of_community=True, needs_ids=True
+    ),
+    REVERSE_CHARGE: Treatment(
+        later("Reverse charge"),
+        Decimal(0),
+        later("Reverse charge: the recipient of the supply owes the VAT."),
+        needs_ids=True,
     ),
 }
 

@@ -85,6 +85,7 @@ NOT_CALLED = {
     "escrow:register_market_node": "needs a member without a hold node, tests/chaincode/escrow",
     "accounts:expire_deposit": "needs a plug-in, tests/chaincode/plugins",
     "accounts:book_debt_statement": "needs the debt of a day that is over, tests/chaincode/accounts",
+    "accounts:book_debt_invoice": "as the one above",
     "auction:count_paid": "runs when the trades of a book are paid days later, tests/chaincode/auction",
     "auction:drop_day": "runs eight days after delivery, tests/chaincode/auction",
     "existence:open_early_epoch": "needs a ledger that has never had a tree, tests/chaincode/existence",

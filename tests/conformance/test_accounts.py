@@ -1,7 +1,7 @@
 """Money moves in the same ways, and stays where the rules say no."""
 
 from chaincode.accounts.currencies import Currencies, StateCurrency
-from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
+from chaincode.accounts.debts import BookDebtInvoice, BookDebtStatement, DebtDays, DebtStatement
 from chaincode.accounts.records import (
     Account,
     AccountOwners,
@@ -147,6 +147,8 @@ def test_organisations_issue_within_limits_and_owe_each_other_what_crosses(town)
     assert found.closing_nano == sum(each.amount_nano for each in found.lines) == owed - 70
     unpaid = BookDebtStatement(debtor="north", until_day=1, amount_nano=70)
     assert southern.refusal("accounts:book_debt_statement", unpaid).code == "LESS_OWED"
+    invoiced = BookDebtInvoice(debtor="north", from_day=0, until_day=1, paid_nano=70)
+    assert southern.refusal("accounts:book_debt_invoice", invoiced).code == "LESS_OWED"
     issuers = bank.query("accounts:list_issuers", PageOfOrganisations(), Page[Issuer]).items
     assert {"north", "south"} <= {issuer.organisation for issuer in issuers}
 

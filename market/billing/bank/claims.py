@@ -10,7 +10,7 @@ import msgspec
 from chaincode.api.records import split_party
 from market.billing.bank.journal import Decision, Movement, MovementSource, Received, WriteOff
 from market.billing.bank.orders import Order
-from market.billing.invoicing.issued import DocumentKind, PrintedNumbers
+from market.billing.invoicing.issued import DocumentKind, PartnerMonth, PrintedNumbers
 
 
 class State(StrEnum):
@@ -92,6 +92,7 @@ class _Extras(msgspec.Struct, frozen=True):
     kind: DocumentKind = DocumentKind.INVOICE
     instalments: tuple[_Deduction, ...] = ()
     copy_of: int | None = None
+    statement: PartnerMonth | None = None
 
 
 class _Balance(msgspec.Struct, frozen=True):
@@ -129,6 +130,11 @@ class InvoiceHead(msgspec.Struct, frozen=True):
     def settles(self) -> list[int]:
         """The numbers of the instalments that it deducts."""
         return [each.corrects for each in self.special.instalments] if self.special else []
+
+    @property
+    def statement(self) -> PartnerMonth | None:
+        """The statement with another utility that it is for, if any."""
+        return self.special.statement if self.special else None
 
     @property
     def kind(self) -> str:

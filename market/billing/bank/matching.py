@@ -33,6 +33,9 @@ _GLUED = r"(?:invoice|rechnung|gutschrift|nummer|nr|no|referenz|reference|ref|sv
 """Words that a bank may join to the number after them, when it removes a line break."""
 _GAP = r"[\s./_\u2010-\u2015-]{0,3}"
 
+STATEMENT: Final = re.compile(r"[0-9]{4}-[0-9]{2}/[a-z0-9-]+/[a-z0-9-]+", re.IGNORECASE)
+"""Matches the reference of a statement between utilities."""
+
 MAX_SUGGESTED: Final = 5
 
 
@@ -71,10 +74,18 @@ class Matcher:
             )
             if head.customer.iban:
                 self._by_iban[stdnum.iban.compact(head.customer.iban)].append(number)
+        self._statements = {  # a later document replaces one that was cancelled
+            _letters_and_digits(head.statement.reference): number
+            for number, head in sorted(books.heads.items())
+            if head.statement and head.corrects is None and head.payment.due_cents > 0
+        }
         self._mangled = _mangled_numbers({each.partition("-")[0] for each in self._by_printed})
 
     def decide(self, movement: Movement) -> Decision:
         """Return the invoices that a movement pays, or the reason for doubt."""
+        # Another utility's end-to-end ID has its own document's number, which is also one of ours.
+        if decision := self._by_statement(movement):
+            return decision
         order = self._books.orders.get(movement.end_to_end_id)
         # A customer's transfer may bear the same ID, such as after a returned debit.
         if order is not None and not (movement.is_transfer and order.cents > 0 and not movement.reason):
@@ -88,6 +99,27 @@ class Matcher:
         if len(named) == len(numbers) and self._is_sure(movement, named, has_reference=bool(referenced)):
             return share_out(movement, named)
         return self._in_doubt(movement, Doubt.OTHER_PAYER, [each.head.number for each in named])
+
+    def _by_statement(self, movement: Movement) -> Decision | None:
+        """Assign another utility's transfer by its statement's reference; None for other movements."""
+        if movement.cents <= 0 or movement.reason or movement.is_reversal:
+            return None
+        text = _letters_and_digits(movement.text)
+        named = [reference for reference in self._statements if reference in text]
+        if not named:  # the partner may pay before we have written our invoice
+            is_early = STATEMENT.fullmatch(movement.text.strip()) and not self._is_our_payout(movement)
+            return self._in_doubt(movement, Doubt.NO_INVOICE) if is_early else None
+        claim = self._books.claims[self._statements[max(named, key=len)]]  # one name may begin with another
+        # The ledger takes no booking back, so a clerk decides about anything unusual.
+        if _is_customer(movement, claim) and movement.cents <= claim.unpaid_cents:
+            return share_out(movement, [claim])
+        return self._in_doubt(movement, Doubt.OTHER_PAYER, [claim.head.number])
+
+    def _is_our_payout(self, movement: Movement) -> bool:
+        """Tell whether money comes back under the ID and the text of our own transfer to a partner."""
+        order = self._books.orders.get(movement.end_to_end_id)
+        statement = self._books.heads[order.number].statement if order else None
+        return statement is not None and statement.reference == movement.text.strip()
 
     def _named(self, text: str) -> list[int]:
         """Return the invoices that a text names, by their printed numbers or their plain ones."""
@@ -234,6 +266,11 @@ def _is_customer(movement: Movement, claim: Claim) -> bool:
         return True
     names = (_words(each) for each in (customer.name, customer.account_holder))
     return any(each and each <= _words(movement.name) for each in names)
+
+
+def _letters_and_digits(text: str) -> str:
+    """Return a text without the signs and line breaks that banks change."""
+    return re.sub(r"[^a-z0-9]", "", text.casefold())
 
 
 def _words(name: str) -> set[str]:

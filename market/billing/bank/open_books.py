@@ -96,6 +96,7 @@ def _settle(index: Index) -> None:
     books = Receivables(index.folder, terms=AccountTerms(), contents=_contents(index, set(), set()))
     debts = debts_of(books)
     needed = {*_latest_and_moves(books), *(n for each in debts if not _is_posted(each) for n in _of(each))}
+    needed.update(number for number, head in books.heads.items() if head.statement)  # they have no `Debt`
     for batch in _batches(books, debts):
         if needed.isdisjoint(batch) and all(_is_paid(books.case_of(number)) for number in batch):
             for number in batch:

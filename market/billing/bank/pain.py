@@ -307,6 +307,8 @@ def _total(instructions: Sequence[Instruction]) -> str:
 
 
 def _purpose(utility: Utility, invoice: IssuedInvoice) -> str:
+    if statement := invoice.extras.statement:  # the partner has another number for it
+        return statement.reference
     months = invoice.month
     if invoice.special and invoice.special.months:
         months += f"/{invoice.last:%Y-%m}"

@@ -156,8 +156,10 @@ class Checker:
             it.invoice.home, ()
         ):
             found.append(UNAPPROVED)
-        if it.cents < 0 and self._payable is not None and it.invoice.home not in self.customers.homes:
-            found.append(NO_CUSTOMER if it.invoice.home in self._payable else ERASED)
+        if it.cents < 0 and self._payable is not None and self.customers.holder_of(it.invoice.home) is None:
+            found.append(
+                NO_CUSTOMER if it.invoice.home in self._payable or it.invoice.extras.statement else ERASED
+            )
         return found
 
     def _customer(self, invoice: IssuedInvoice) -> Customer:
@@ -165,7 +167,7 @@ class Checker:
 
         A customer who has been removed has no mandate: it may have been withdrawn since the invoice.
         """
-        found = self.customers.homes.get(invoice.home)
+        found = self.customers.holder_of(invoice.home)
         then = invoice.customer
         if found is None or ((found.since or date.min) > invoice.last and found.name != then.name):
             return replace(then, mandate=None)

@@ -24,6 +24,7 @@ from chaincode.accounts.records import Account, Amount, Party, PaymentRef
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import split_party
 from identity import files
+from market.billing.bank import partner_payments
 from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Claim, Receivables, State, read_head
 from market.billing.bank.journal import JournalStep, Received, append
@@ -172,6 +173,7 @@ async def count(books: Receivables, client: LedgerClient, parties: MarketParties
     With `parties`, the utility's paid revenue leaves the ledger.
     """
     await reserve_for_books(books, client)
+    waiting = await _count_partners(books, client)
     tallies = read_tallies(books.folder)
     due = [each for each in _debts(books, tallies) if each.is_due]
     await _read_ledger(client, due)
@@ -179,8 +181,7 @@ async def count(books: Receivables, client: LedgerClient, parties: MarketParties
     if parties is not None:
         await remove_revenue(client, parties, [each.next_posting() for each in due])
     if not due:
-        return []
-    waiting: list[Text] = []
+        return waiting
     try:
         for start in range(0, len(due), AT_ONCE):
             some = (_count(client, each) for each in due[start : start + AT_ONCE])
@@ -193,10 +194,41 @@ async def count(books: Receivables, client: LedgerClient, parties: MarketParties
     return waiting
 
 
+async def _count_partners(books: Receivables, client: LedgerClient) -> list[Text]:
+    """Post what other utilities have paid, and return a message for each refusal."""
+    tallies = read_tallies(books.folder)
+    waiting: list[Text] = []
+    for claim, partner in _uncounted_partners(books, tallies):
+        try:
+            await partner_payments.book_claim(client, claim, partner)
+        except Refused as refusal:
+            left = Message(
+                "%(amount)s is not counted on the ledger yet: %(reason)s",
+                amount=money_figure(to_cents(partner_payments.paid_nano(claim))),
+                reason=message_of(refusal),
+            )
+            waiting.append(prefixed(partner, left))
+            continue
+        tallies[partner_payments.tally_name(claim)] = LedgerTally(
+            counted_nano=partner_payments.paid_nano(claim)
+        )
+        _write_tallies(books.folder, tallies)
+    return waiting
+
+
+def _uncounted_partners(books: Receivables, tallies: dict[str, LedgerTally]) -> Iterator[tuple[Claim, str]]:
+    for claim in partner_payments.bookable_claims(books):
+        tally = tallies.get(partner_payments.tally_name(claim), LedgerTally())
+        if claim.head.statement and tally.counted_nano < partner_payments.paid_nano(claim):
+            yield claim, claim.head.statement.partner
+
+
 def uncounted(books: Receivables) -> list[int]:
     """Return the invoices whose payments or returns the ledger still lacks."""
-    debts = _debts(books, read_tallies(books.folder))
-    return sorted(claim.head.number for debt in debts if debt.is_due for claim in debt.claims)
+    tallies = read_tallies(books.folder)
+    claims = [claim for debt in _debts(books, tallies) if debt.is_due for claim in debt.claims]
+    claims += [claim for claim, _ in _uncounted_partners(books, tallies)]
+    return sorted(claim.head.number for claim in claims)
 
 
 def unpaid_on_ledger(folder: Path) -> Callable[[int, bool], int]:
@@ -333,7 +365,7 @@ def _received_beside(books: Receivables, debts: Sequence[Debt], received: set[in
     runs -= {debt.reference for debt in debts if debt.tally.counted_nano < debt.whole_nano}
     whole = {number for each in runs for number in _numbers(each)} - waiting_numbers(books.folder)
     for number, claim in books.claims.items():
-        if claim.head.payment.ledger_nano <= 0:
+        if claim.head.payment.ledger_nano <= 0 and not claim.head.statement:
             state = claim.item().state
             is_collected = state is State.COLLECTING and claim.orders[-1].file in paid_files
             if is_collected or (state is State.OPEN and number in whole):

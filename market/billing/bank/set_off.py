@@ -37,6 +37,8 @@ def set_off(
     for case in cases:
         kept[case[0].head.party_id] -= _within(case, kept[case[0].head.party_id])
     chosen = [each for each in claims if across_until is None or each.head.number <= across_until]
+    if any(claim.head.statement for claim in claims):
+        chosen = []  # two utilities would not set off alike, and each books only the money that it gets
     before = [claim.set_off_cents for claim in chosen]
     _across(sorted((each for each in chosen if each.open_cents), key=lambda each: each.head.number))
     for claim, cents in zip(chosen, before, strict=True):

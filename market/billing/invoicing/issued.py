@@ -93,6 +93,20 @@ class Reissued(Record, frozen=True, kw_only=True):
     reissued_as: int
 
 
+class PartnerMonth(Record, frozen=True, kw_only=True):
+    """The statement with another utility that a document is for.
+
+    Fields
+    ------
+    reference : what both utilities call it, and what its transfer quotes, such as 2026-06/east/north
+    cents : the ledger's part of the total, which is all but the VAT; negative if it is owed to the partner
+    """
+
+    partner: str
+    reference: str
+    cents: int
+
+
 class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The extra fields of documents other than a plain monthly invoice.
 
@@ -107,6 +121,7 @@ class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
     copy_of : of a reissue, the first number, under which it is paid
     first_corrects, first_payment : `corrects` and `payment` of that first document
     by : the clerk who has entered it in the console
+    statement : set if it settles a month with another utility
     """
 
     kind: DocumentKind = DocumentKind.INVOICE
@@ -120,6 +135,7 @@ class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
     first_corrects: int | None = None
     first_payment: InvoicePayment | None = None
     by: str = ""
+    statement: PartnerMonth | None = None
 
 
 PLAIN: Final = Special()

@@ -53,7 +53,7 @@ def make_instalment(
         _one_line(INSTALMENT, cents - vat_cents, vat_cents, vat_percent, currency), heading, month
     )
     days = list(filter(heading.customer.is_there, days_of(month)))
-    return _document(heading, Special(kind=DocumentKind.INSTALMENT), invoice, days[0], days[-1])
+    return make_document(heading, Special(kind=DocumentKind.INSTALMENT), invoice, days[0], days[-1])
 
 
 def make_charge(
@@ -63,7 +63,7 @@ def make_charge(
     kind = DocumentKind.CHARGE if net_cents > 0 else DocumentKind.CREDIT
     vat_cents = to_cents(net_cents * NANO_PER_CENT * Fraction(vat_percent) / 100)
     invoice = _treated(_one_line(text, net_cents, vat_cents, vat_percent, currency), heading, day)
-    return _document(heading, Special(kind=kind), invoice, day, day)
+    return make_document(heading, Special(kind=kind), invoice, day, day)
 
 
 def make_cancellation(
@@ -91,7 +91,7 @@ def make_cancellation(
         old_date=old.document_date,
         is_reissued=is_reissued,
     )
-    new = _document(heading, special, invoice, old.first, old.last)
+    new = make_document(heading, special, invoice, old.first, old.last)
     new = replace(new, corrects=old.claim_number, differences=tuple(others))
     if is_reissued:
         return _without_payment(replace(new, utility=old.utility, customer=old.customer), heading)
@@ -164,7 +164,10 @@ def _treated(invoice: Invoice, heading: Heading, day: date) -> Invoice:
     return dataclasses.replace(invoice, vat_treatment=name) if is_meant else invoice
 
 
-def _document(heading: Heading, special: Special, invoice: Invoice, first: date, last: date) -> IssuedInvoice:
+def make_document(
+    heading: Heading, special: Special, invoice: Invoice, first: date, last: date
+) -> IssuedInvoice:
+    """Return a document for the days from `first` to `last`, whose total is due at the bank."""
     return IssuedInvoice(
         format=INVOICES_FOLDER.version,
         number=heading.number,

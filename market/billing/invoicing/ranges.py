@@ -172,6 +172,8 @@ class NumberRanges:
             if new.by_official_split and new.metered:  # a metering point without energy has no line
                 charges |= any(not each.feed_in for each in new.metered.meters)
                 credits_ |= any(each.feed_in for each in new.metered.meters)
+        elif new.extras.statement:
+            charges, credits_ = new.kind is DocumentKind.CHARGE, new.kind is DocumentKind.CREDIT
         else:  # a single credit makes the utility's own sales less
             charges, credits_ = True, False
         return charges or not credits_, credits_

@@ -208,7 +208,7 @@ def _line(books: Receivables, item: OpenItem) -> ReminderLine:
 
 def customer_today(customers: Customers, issued: IssuedInvoice) -> Customer | None:
     """Return an invoice's customer with today's address, never a later tenant; None if it was removed."""
-    found = customers.homes.get(issued.home)
+    found = customers.holder_of(issued.home)
     is_other = found and (found.since or date.min) > issued.last and found.name != issued.customer.name
     return issued.customer if is_other else found
 

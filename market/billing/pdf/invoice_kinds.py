@@ -13,6 +13,7 @@ from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.paper import ROW, WIDTH, PdfDocument
 from market.billing.vat import note_of
 from market.billing.wording import Wording, later
+from market.tariffs.invoice_lines import InvoiceLine
 
 TITLES: Final = {
     DocumentKind.INVOICE: later("Invoice %(number)s"),
@@ -52,6 +53,8 @@ def senders_vat_id(issued: IssuedInvoice, words: Wording) -> str:
 def headline(issued: IssuedInvoice, words: Wording) -> str:
     """Return the largest line of the first page."""
     month = words.month(issued.first)
+    if issued.extras.statement:
+        return words.say("Our statement for %(month)s", month=month)
     match issued.extras.kind:
         case DocumentKind.INSTALMENT:
             return words.say("Your instalment for %(month)s", month=month)
@@ -96,6 +99,12 @@ def document_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
             yield words.say("Invoice %(number)s of %(day)s is cancelled in full.", **old)
         else:
             yield words.say("This replaces invoice %(number)s of %(day)s, which is cancelled.", **old)
+    if extras.statement:
+        yield words.say(
+            "We both enter the statement %(reference)s in our books. It is paid and taxed only once. It has "
+            "no balance of earlier months, and no provision.",
+            reference=extras.statement.reference,
+        )
     if extras.kind is DocumentKind.INSTALMENT:
         yield (
             words.say("This is a payment on account. Your next invoice deducts it, with its VAT.")
@@ -127,8 +136,7 @@ def draw_amounts(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
     changes = [whole_of(issued), *issued.differences]
     paper.band((words.say("Items"), words.say("Amount")), *AMOUNTS)
     for line in issued.invoice.charges:
-        is_ours = issued.extras.kind is DocumentKind.INSTALMENT
-        paper.row((words.name(line.name) if is_ours else line.name, words.cents(line.cents)), *AMOUNTS)
+        paper.row((_item_name(issued, line, words), words.cents(line.cents)), *AMOUNTS)
     net = Counter[Decimal]()
     vat = Counter[Decimal]()
     for change in changes:
@@ -137,7 +145,7 @@ def draw_amounts(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
     stated = {
         each.vat_percent for each in changes if _is_stated(issued, each.vat_percent, each.vat_treatment)
     }
-    for percent in net:
+    for percent in net if issued.invoice.charges or not issued.extras.statement else ():
         if percent in stated:
             is_ruled = bool(issued.invoice.charges)
             paper.row((words.say("Charges without VAT"), words.cents(net[percent])), *AMOUNTS, ruled=is_ruled)
@@ -147,10 +155,12 @@ def draw_amounts(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
             paper.row((words.say("Charges"), words.cents(net[percent])), *AMOUNTS)
     has_income_vat = any(each.income_vat_cents for each in changes)
     income = words.say("Income without VAT") if has_income_vat else words.say("Income")
-    for name, cents in (
-        (income, sum(each.income_cents for each in changes)),
-        (words.say("VAT on your supplies"), sum(each.income_vat_cents for each in changes)),
-    ):
+    rows = [(income, sum(each.income_cents for each in changes))]
+    income_vat = words.say("VAT on your supplies")
+    if issued.extras.statement:
+        rows = [(_item_name(issued, line, words), line.cents) for line in issued.invoice.income]
+        income_vat += f", {_rate(issued.invoice.vat_percent, words)}"
+    for name, cents in (*rows, (income_vat, sum(each.income_vat_cents for each in changes))):
         if cents:
             paper.row((name, words.cents(cents)), *AMOUNTS)
     paper.row((words.say("Total"), words.money(issued.asked_cents)), *AMOUNTS, bold=True, ruled=True)
@@ -158,6 +168,13 @@ def draw_amounts(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
     notes += [note_of(each.income_treatment) for each in changes if each.income_cents]
     for note in dict.fromkeys(filter(None, notes)):
         paper.note(words.say(note))
+
+
+def _item_name(issued: IssuedInvoice, line: InvoiceLine, words: Wording) -> str:
+    """Return a line's name, translated unless a clerk has typed it."""
+    if issued.extras.statement:
+        return words.say(line.name) + (f", {words.exact(line.quantity)} {line.unit}" if line.unit else "")
+    return words.name(line.name) if issued.extras.kind is DocumentKind.INSTALMENT else line.name
 
 
 def draw_months(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:

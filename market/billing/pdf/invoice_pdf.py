@@ -124,7 +124,9 @@ class _Invoice(Letter):
 
     def _facts(self) -> dict[str, str]:
         issued, words = self.issued, self.words
-        has_other_reference = issued.numbers and not issued.utility.printed_reference
+        has_other_reference = issued.extras.statement or (
+            issued.numbers and not issued.utility.printed_reference
+        )
         return {
             words.say("Date"): words.day(issued.document_date),
             words.say("Written on"): words.day(issued.issued_on) if issued.dated_on else "",

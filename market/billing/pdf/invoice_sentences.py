@@ -42,6 +42,8 @@ def title_of(issued: IssuedInvoice, words: Wording) -> str:
 
 def transfer_reference(issued: IssuedInvoice, words: Wording) -> str:
     """Return what the customer quotes in a transfer. Bank files and the ledger use `issued.reference`."""
+    if statement := issued.extras.statement:
+        return statement.reference
     if rest := issued.transfer_rest:
         if not issued.utility.printed_reference:
             return f"invoice-{rest.number}"

@@ -1,12 +1,16 @@
 """`wattloom market utilities`: the month's statements with the ledger's other members, and their booking."""
 
+from datetime import date
 from typing import Annotated
 
 import typer
 
+from market.billing.invoicing.issued import IssuedInvoice
 from market.commands.options import Folder
 from market.local_time import name_days
 from market.office.changes.change_log import command_user, log_statement
+from market.office.invoice_runs.single_documents import DocumentService
+from market.office.partners.partner_invoices import invoice_statement, require_no_open_invoice, with_documents
 from market.office.partners.shared_energy import SharedEnergy, SharedEntry
 from market.office.partners.shared_energy_tables import reconciliation, shared_csv
 from market.office.partners.utilities import (
@@ -20,6 +24,7 @@ from market.office.partners.utilities import (
     parse_month,
     read_itemised_month,
 )
+from market.office.today import bank_today
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.units import WH_PER_KWH, money
@@ -45,8 +50,17 @@ def utilities(
     amount: Annotated[
         str | None, typer.Option(help="Amount that has arrived, for --paid-by, such as 12.34. Default: none.")
     ] = None,
+    invoice: Annotated[
+        str | None,
+        typer.Option(
+            metavar="MEMBER",
+            help="Member, such as east, whose statement of the month becomes an invoice or a credit note. "
+            "Default: none.",
+        ),
+    ] = None,
     write: Annotated[
-        bool, typer.Option("--write", help="Book the payment. Default: only show the statements.")
+        bool,
+        typer.Option("--write", help="Write the document, or book the payment. Default: change nothing."),
     ] = False,
     as_json: AsJson = False,
     as_csv: Annotated[
@@ -56,10 +70,16 @@ def utilities(
         ),
     ] = False,
 ) -> None:
-    """Show what you and other utilities on the ledger owe each other for a month, or book a payment.
+    """Show what you and other utilities on the ledger owe each other for a month, or invoice that.
 
-    Positive amounts are owed to you. Only the utility that is paid books, and each statement once.
+    Positive amounts are owed to you. Your bank statement books the payment of an invoice. Use --paid-by only
+    for money that has no invoice. Only the utility that is paid books, and each statement once.
     """
+    if invoice is not None:
+        if month is None or paid_by is not None or amount is not None or as_csv:
+            fail("to invoice a statement, give --month, and none of --paid-by, --amount and --csv")
+        _invoice(Town(folder), parse_month(month), invoice, write=write, as_json=as_json)
+        return
     if (write or paid_by is not None or amount is not None) and None in (month, paid_by, amount):
         fail("to book a payment, give --month, --paid-by, --amount and --write")
     if as_json and as_csv:
@@ -75,9 +95,10 @@ def utilities(
             if write and first is not None and paid_by is not None and cents is not None:
                 with town.records() as records:
                     records.require_writable()
+                    require_no_open_invoice(town, paid_by)
                     book_payment(client, own, first, paid_by, cents)
                     log_statement(records, command_user(), first, paid_by, cents)
-            found = read_itemised_month(client, town, first)
+            found = with_documents(read_itemised_month(client, town, first), town)
     except ClientError as error:
         fail(f"the ledger fails: {error}; try again once it runs, nothing is booked twice", exit_code=1)
     if as_csv:
@@ -90,6 +111,35 @@ def utilities(
             warn(f"the list for {statement.partner} may lack {days}; only an archive node has these days")
     if paid_by is not None and not write:
         tell("nothing is booked yet; add --write")
+
+
+def _invoice(town: Town, month: date, partner: str, *, write: bool, as_json: bool) -> None:
+    endpoint = endpoint_of(town)
+    try:
+        with (
+            town.records() as records,
+            endpoint.blocking_client(town.member("auditor"), patience_s=TIMEOUT_S) as client,
+        ):
+            desk = DocumentService(town, records, bank_today(town, records, endpoint.clock))
+            document = invoice_statement(client, desk, month, partner, write=write)
+    except ClientError as error:
+        fail(f"the ledger fails: {error}; try again once it runs, nothing is written twice", exit_code=1)
+    if as_json:
+        show_json(document)
+    else:
+        _show_document(document)
+    if not write:
+        tell("nothing is written yet; add --write")
+
+
+def _show_document(document: IssuedInvoice) -> None:
+    invoice = document.invoice
+    kind = "credit note" if invoice.total_cents < 0 else "invoice"
+    typer.echo(f"{kind} {document.printed_number} to {document.customer.name}, due on {document.due_on}")
+    rows = [(line.name, line.cents) for line in (*invoice.charges, *invoice.income)]
+    rows += [("VAT on our energy", invoice.vat_cents), ("VAT on your energy", invoice.income_vat_cents)]
+    rows.append(("Total", invoice.total_cents))
+    show_table(("for", f"amount ({invoice.currency})"), [(name, money(cents)) for name, cents in rows])
 
 
 def _show(found: UtilitiesMonth) -> None:
@@ -122,6 +172,11 @@ def _show(found: UtilitiesMonth) -> None:
         if statement.shared:
             _show_shared(statement.shared, found.currency)
         typer.echo(_next_step(found, statement))
+        if found.is_final and not (statement.document or statement.booked_month):
+            typer.echo(
+                f"or invoice the month's new lines: --month {found.month} --invoice {statement.partner}"
+            )
+            typer.echo("the balance includes earlier invoices until their payment is booked")
 
 
 def _show_shared(shared: SharedEnergy, currency: str) -> None:
@@ -168,6 +223,11 @@ def _provision_rows(each: PartnerStatement) -> list[tuple[str, int, int]]:
 
 def _next_step(found: UtilitiesMonth, each: PartnerStatement) -> str:
     due = money(abs(each.due_cents))
+    if document := each.document:
+        return (
+            f"document {document.printed} has {money(document.total_cents)} with VAT, due on "
+            f"{document.due_on}; {money(document.unpaid_cents)} of it is unpaid"
+        )
     if each.booked_month:
         return f"booked: {money(abs(each.booked_cents))}, with the statement of {each.booked_month}"
     if not found.is_final:

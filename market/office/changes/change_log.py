@@ -24,7 +24,7 @@ from identity.errors import IdentityError
 from identity.service.folder import MANUFACTURERS
 from market.billing.bills.inside_prices import inside_history
 from market.billing.bills.key import BillingError
-from market.billing.customers import Customer
+from market.billing.customers import Customer, partner_account
 from market.billing.invoicing.issued import IssuedInvoice
 from market.households.household import Household
 from market.local_time import local_time
@@ -371,9 +371,13 @@ def _unseen_customers(town: Town, records: Records, log: ChangeLog) -> dict[Chan
         return {}
     seen = log.seen(ChangeSubject.CUSTOMER)
     named = records.households_of({name for name in (*written.homes, *seen) if name.isprintable()})
+    # A partner's IBAN needs the same approval as a customer's.
+    partners = {*written.partner_accounts, *(name for name in seen if name.startswith(partner_account("")))}
     now: dict[ChangeSubject, Mapping[str, Texts]] = {
         ChangeSubject.UTILITY: {"": _texts(msgspec.to_builtins(written.utility))},
-        ChangeSubject.CUSTOMER: {home: _file_texts(written.homes.get(home)) for home in sorted(named)},
+        ChangeSubject.CUSTOMER: {
+            home: _file_texts(written.holder_of(home)) for home in sorted({*named, *partners})
+        },
     }
     last = {ChangeSubject.UTILITY: log.seen(ChangeSubject.UTILITY), ChangeSubject.CUSTOMER: seen}
     found = {

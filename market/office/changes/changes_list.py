@@ -5,7 +5,7 @@ import msgspec
 from market.billing.bills.key import BillingError
 from market.office.cells import Say
 from market.office.changes.change_log import follow_files
-from market.office.customers.lookup import homes_customers
+from market.office.customers.lookup import account_holders
 from market.office.customers.second_person import waiting_for_approval
 from market.storage.folder import Town
 from market.storage.records import Records
@@ -48,7 +48,7 @@ def list_changes(
     """Log any changes to the files, then return up to `most` rows of each list, for one home or all."""
     follow_files(town, records)
     try:
-        customers = homes_customers(town, records)
+        customers = account_holders(town, records)
         problem = ""
     except BillingError as error:
         customers = records.customers()

@@ -59,12 +59,13 @@ def customers_of(town: Town, records: Records) -> MarketCustomers:
             since = max(filter(None, (by_hand.since, household.since)), default=None)
             until = min(filter(None, (by_hand.until, household.until)), default=None)
             homes[household.home] = replace(customer, since=since, until=until)
-    unapproved = unapproved_ibans(town, records, in_file)
+    unapproved = unapproved_ibans(town, records, in_file | written.partner_accounts)
     payable = sorted({*homes, *(each.home for each in households)}) if is_needed(town) else None
     utility = _as_sender(town, written.utility)
     return MarketCustomers(
         utility=utility,
         homes=homes,
+        partners=written.partners,
         unapproved=unapproved,
         payable=payable,
         has_payout_limit=has_four_eyes(town),
@@ -93,6 +94,12 @@ def homes_customers(town: Town, records: Records) -> dict[str, Customer]:
     for name, household in records.households_of(homes).items():
         homes[name] = _with_inherited(homes[name], household)
     return homes | records.customers()
+
+
+def account_holders(town: Town, records: Records) -> dict[str, Customer]:
+    """Return `homes_customers`, and the other utilities by the names of their accounts."""
+    written = customers_in_file(town)
+    return (written.partner_accounts if written else {}) | homes_customers(town, records)
 
 
 def _with_inherited(in_file: Customer, household: Household | None) -> Customer:

@@ -14,11 +14,12 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from chaincode.accounts.records import DebtLine
 from market.billing.bank.account_terms import terms_under
 from market.billing.bank.invoice_balances import with_balances
 from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
-from market.billing.customers import Customer, Customers
+from market.billing.customers import Customer, Customers, partner_account
 from market.billing.invoicing import other_documents as others
 from market.billing.invoicing import terms as stored_terms
 from market.billing.invoicing.corrections import changes_of, standing_of
@@ -31,6 +32,7 @@ from market.billing.invoicing.numbering import (
     require_resumed,
     writing,
 )
+from market.billing.invoicing.partner_documents import make_partner_document
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
 from market.billing.vat import TREATMENTS, charged_percent
@@ -154,6 +156,33 @@ class DocumentService:
                     )
             return self._keep([others.with_reissues(new, sent)], write)
 
+    def statement(
+        self, partner: str, month: date, lines: Sequence[DebtLine], *, write: bool = False
+    ) -> IssuedInvoice:
+        """Invoice the lines of a month's statement with another utility, unless that has been done."""
+        account = partner_account(partner)
+        with self._turn(write) as customers:
+            if account in customers.homes or self.records.household(account) is not None:
+                raise DocumentRefused(
+                    "A home is named %(name)s, as the partner's account would be.", name=account
+                )
+            heading, sent = self._heading(customers, account)
+            gone = others.cancelled(sent)
+            for document in sent:
+                if (
+                    document.extras.statement
+                    and document.first == month
+                    and document.claim_number not in gone
+                ):
+                    raise DocumentRefused(
+                        "This month has the document %(number)s already.", number=document.printed_number
+                    )
+            currency = self.town.tariff().currency
+            new = make_partner_document(heading, partner, customers.partners[partner], month, lines, currency)
+            if new is None:
+                raise DocumentRefused("This month has nothing to invoice.")
+            return self._keep([new], write)[0]
+
     def cancel(self, number: int, *, write: bool = False) -> list[IssuedInvoice]:
         """Cancel a charge, a credit or an instalment for good."""
         with self._turn(write) as customers:
@@ -242,7 +271,7 @@ class DocumentService:
         return stored_terms.read_terms(self.town.invoices, self.town.settings.day.invoice_period)
 
     def _shown(self, home: str, own: HomeTerms) -> TermsOfHome:
-        sent = _documents_of(self.town.invoices, home)
+        sent = documents_of(self.town.invoices, home)
         period = own.period or self._read_terms().period
         months = sorted({month for each in sent for month in each.months})[-12:]
         standings = [found for month in months if (found := standing_of(sent, month)) and found.days]
@@ -275,15 +304,15 @@ class DocumentService:
 
     @staticmethod
     def _customer(customers: Customers, home: str) -> Customer:
-        if home not in customers.homes:
+        if (customer := customers.holder_of(home)) is None:
             raise DocumentRefused("%(home)s has no customer. Enter one first.", home=home[:80])
-        return customers.homes[home]
+        return customer
 
     def _heading(self, customers: Customers, home: str) -> tuple[others.Heading, list[IssuedInvoice]]:
         """Return the heading for a home's next document, and the home's existing documents."""
         folder = self.town.invoices
         customer = self._customer(customers, home)
-        sent = _documents_of(folder, home)
+        sent = documents_of(folder, home)
         number = last_number(folder) + 1
         before = sent[-1].payment if sent else None
         return others.Heading(
@@ -349,7 +378,7 @@ def finish_reissue(folder: Path, customers: Customers) -> None:
     [last] = read_invoices(folder, [number])
     if last.extras.is_reissued and last.extras.cancels is not None:
         [old] = read_invoices(folder, [last.extras.cancels])
-        customer = customers.homes.get(old.home, old.customer)
+        customer = customers.holder_of(old.home) or old.customer
         heading = others.Heading(
             number + 1, last.issued_on, old.party_id, customers.utility, customer, last.payment
         )
@@ -357,7 +386,8 @@ def finish_reissue(folder: Path, customers: Customers) -> None:
         _write(folder, with_balances(folder, [reissue], customers)[0])
 
 
-def _documents_of(folder: Path, home: str) -> list[IssuedInvoice]:
+def documents_of(folder: Path, home: str) -> list[IssuedInvoice]:
+    """Return the documents of a home or a partner's account, by number."""
     from market.billing.invoicing.documents import invoices_of  # loads slowly
 
     return invoices_of(folder, home)

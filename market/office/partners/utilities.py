@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
+from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement, is_provision
 from chaincode.accounts.errors import IssuingLimitReached, LessOwed
 from chaincode.accounts.records import (
     COMPENSATION,
@@ -78,6 +78,16 @@ class UtilitiesError(TranslatedError):
     exit_code = 2
 
 
+class PartnerDocument(msgspec.Struct, frozen=True, kw_only=True):
+    """The invoice of a statement, or with a negative total its credit note; the amounts include VAT."""
+
+    number: int
+    printed: str
+    due_on: date
+    total_cents: int
+    unpaid_cents: int
+
+
 class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
     """The monthly statement with another member. Positive amounts are owed to us, negative ones by us.
 
@@ -90,6 +100,7 @@ class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
     is_carried_over : whether the opening debt is from before rules 3, and so has no lines in any month
     provision_nano : the part of the lines that is not exact: the ledger rounds private energy up, for privacy
     shared : the energy of a joint community by delivery day; None if there is none
+    document : the month's invoice or credit note, once it is written
     """
 
     partner: str
@@ -104,17 +115,18 @@ class PartnerStatement(msgspec.Struct, frozen=True, kw_only=True):
     is_carried_over: bool
     provision_nano: int = 0
     shared: SharedEnergy | None = None
+    document: PartnerDocument | None = None
 
     @property
     def exact_lines(self) -> list[DebtLine]:
         """The lines whose amounts are exact, with corrections after what they correct."""
-        exact = [line for line in self.lines if not _is_provision(line)]
+        exact = [line for line in self.lines if not is_provision(line)]
         return sorted(exact, key=lambda line: line.kind in (CORRECTED, CORRECTED_ENERGY, COMPENSATION))
 
     @property
     def provisions(self) -> list[DebtLine]:
         """The lines of private energy, which the ledger has rounded up."""
-        return list(filter(_is_provision, self.lines))
+        return list(filter(is_provision, self.lines))
 
     @property
     def rounding_cents(self) -> int:
@@ -265,12 +277,8 @@ def _statement(client: Client, organisation: str, partner: str, first: date) -> 
         else 0,
         booked_month=f"{EPOCH + timedelta(days=booking.until_day - 1):%Y-%m}" if booking else None,
         is_carried_over=found.is_carried_over,
-        provision_nano=sum(each.amount_nano for each in found.lines if _is_provision(each)),
+        provision_nano=sum(each.amount_nano for each in found.lines if is_provision(each)),
     )
-
-
-def _is_provision(line: DebtLine) -> bool:
-    return (line.contract, line.kind) == ("escrow", "energy")
 
 
 def balance_cents(nano: int) -> int:

@@ -18,7 +18,7 @@ from market.billing.index import folder_stamps, stamp_of
 from market.billing.invoicing.numbering import ISSUED
 from market.billing.letters.outbox import MailState
 from market.office.approval_requests.store import awaiting_approval
-from market.office.customers.lookup import CUSTOMERS, homes_customers
+from market.office.customers.lookup import CUSTOMERS, account_holders
 from market.office.customers.second_person import waiting_for_approval
 from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.changed_months import NOTE, changed_months
@@ -98,7 +98,7 @@ def waiting_work(portal: Portal) -> dict[str, int]:
 
 
 def _new_ibans(portal: Portal) -> dict[str, int]:
-    customers = homes_customers(portal.town, portal.records)
+    customers = account_holders(portal.town, portal.records)
     return {"new_ibans": len(waiting_for_approval(portal.records, customers))}
 
 

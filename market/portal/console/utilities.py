@@ -6,8 +6,13 @@ from functools import partial
 from flask import Blueprint, Response, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
+from market.billing.bills.key import BillingError
+from market.billing.customers import Language
+from market.billing.wording import Wording
 from market.office.changes.change_log import log_statement
+from market.office.invoice_runs.single_documents import DocumentService
 from market.office.partners import utilities as office
+from market.office.partners.partner_invoices import invoice_statement, require_no_open_invoice, with_documents
 from market.office.partners.shared_energy_tables import reconciliation, shared_csv
 from market.office.partners.utilities import UtilitiesError, UtilitiesMonth
 from market.portal import signing
@@ -15,7 +20,7 @@ from market.portal.answers import PageResponse, download, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
-from market.portal.language import gettext
+from market.portal.language import gettext, language
 from market.portal.money.page import month_name
 from market.portal.people.access import guests_too
 from network.client import ClientError
@@ -50,6 +55,7 @@ def book() -> ResponseReturnValue:
     try:
         first = office.parse_month(month)
         cents = office.parse_cents(request.form.get("amount", ""))
+        require_no_open_invoice(town, partner)
         with signing.client_of(town.member("bank")) as bank:
             office.book_payment(bank, town.settings.organisation, first, partner, cents)
     except UtilitiesError as error:
@@ -58,6 +64,30 @@ def book() -> ResponseReturnValue:
     log_statement(the_portal().records, the_author(), first, partner, cents)
     log.info("statement booked", partner=partner, month=month, cents=cents, by=the_account().name)
     return redirect(url_for(".show", month=month, done="booked"), 303)
+
+
+@bp.post("/console/utilities/invoice")
+@guests_too  # as above
+def invoice() -> ResponseReturnValue:
+    """Preview the document for the statement of a `month` with a `partner`, or `write` it."""
+    portal = the_portal()
+    month = request.form.get("month", "")
+    write = "write" in request.form
+    desk = DocumentService(portal.town, portal.records, portal.today(), by=the_account().name)
+    try:
+        first = office.parse_month(month)
+        with read_ledger() as reader:
+            draft = invoice_statement(
+                reader.client, desk, first, request.form.get("partner", ""), write=write
+            )
+    except (UtilitiesError, BillingError) as error:
+        found = _read(month)
+        return render_template("utilities.html", figures=found, refusal=error, **_words(found)), 422
+    if write:
+        return redirect(url_for(".show", month=month), 303)
+    found = _read(month)
+    say = Wording(Language(language()), "").say
+    return render_template("utilities.html", figures=found, draft=draft, say=say, **_words(found))
 
 
 def _read(month: str) -> UtilitiesMonth:
@@ -74,7 +104,8 @@ def _read_from_ledger(month: str) -> UtilitiesMonth:
     try:
         first = office.parse_month(month) if month else None
         with read_ledger() as reader:
-            return office.read_itemised_month(reader.client, the_portal().town, first)
+            found = office.read_itemised_month(reader.client, the_portal().town, first)
+        return with_documents(found, the_portal().town)
     except UtilitiesError as error:
         raise ConsoleError(message_of(error)) from error
 

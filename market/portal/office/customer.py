@@ -10,7 +10,7 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bank.items import OpenItem, open_items
 from market.billing.customers import Customer, Language
-from market.billing.vat import TREATMENTS, is_foreign
+from market.billing.vat import REVERSE_CHARGE, TREATMENTS, is_foreign
 from market.billing.wording import Wording
 from market.households.household import FormerMeter, Household
 from market.local_time import local_time
@@ -111,7 +111,7 @@ def vat_treatments(*, of_community: bool = False) -> dict[str, str]:
     return {
         name: words.say(each.label) + (f", {words.exact(each.percent)} %" if each.percent else "")
         for name, each in TREATMENTS.items()
-        if each.of_community or not of_community
+        if (each.of_community or not of_community) and name != REVERSE_CHARGE
     }
 
 

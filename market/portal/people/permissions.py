@@ -61,6 +61,7 @@ NEEDED: Final[dict[str, Need]] = {
     "console.grid.cancel": GRID,
     "console.grid.limit": GRID,
     "console.utilities.book": PAYMENTS,
+    "console.utilities.invoice": PAYMENTS,
     "homes": NO_PERMISSION,
     "office.accounts": CUSTOMER_DATA,
     "office.accounts.regroup": PAYMENTS,

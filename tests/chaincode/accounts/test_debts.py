@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from chaincode.accounts.debts import BookDebtStatement, DebtDays, DebtStatement
+from chaincode.accounts.debts import BookDebtInvoice, BookDebtStatement, DebtDays, DebtStatement
 from chaincode.accounts.errors import LessOwed
 from chaincode.accounts.records import Amount, DebtPaid, Party, Transfer
 from chaincode.api import AlreadyExists, ChaincodeError, Forbidden, InvalidArgument
@@ -145,3 +145,28 @@ def test_daily_statements_add_up_to_the_debt_and_are_mirrored_for_the_other_orga
         assert (found.opening_nano, found.closing_nano, found.now_nano) == (before, after, owed)
         assert sum(each.amount_nano for each in found.lines) == after - before
         assert (mirrored.closing_nano, mirrored.due_nano) == (-after, -found.due_nano)
+
+
+def test_an_invoice_is_booked_by_its_total_and_at_most_with_the_new_lines_of_its_days():
+    members = Members(rules_version=10)
+    members.pay("north", "east", 500)
+    members.next_day()
+    members.pay("east", "north", 100)
+
+    def book(nano, by="north", debtor="east", day=1):
+        days = {"from_day": members.first + day, "until_day": members.first + day + 1}
+        paid = BookDebtInvoice(debtor=debtor, paid_nano=nano, **days)
+        members.submit(BANKS[by], "accounts:book_debt_invoice", paid)
+        return members.read(1).now_nano
+
+    with pytest.raises(InvalidArgument):
+        book(100)
+    members.next_day()
+    for wrong in ({"nano": 101}, {"nano": 1, "by": "east", "debtor": "north"}, {"nano": 1, "by": "west"}):
+        with pytest.raises(LessOwed):
+            book(**wrong)
+    assert [book(nano) for nano in (40, 40, 10, 100, 100)] == [-440, -440, -440, -500, -500]
+    members.next_day()
+    with pytest.raises(LessOwed):  # those payments are no new lines of the other side
+        book(1, by="east", debtor="north", day=2)
+    assert book(500, by="east", debtor="north", day=0) == 0

@@ -199,6 +199,7 @@ TABLE = {
         POST /console/charters/<charter_id>/sign
         POST /console/charters/<charter_id>/leave
         POST /console/utilities
+        POST /console/utilities/invoice
         GET /office/accounts[.json]
         GET /office/accounts/<name>[.json]
         POST /office/accounts/<name>
