@@ -23,6 +23,8 @@ NAMES_DIRECTIONS: Final = 8
 def title_of(issued: IssuedInvoice, words: Wording) -> str:
     """Return the document's kind and number, such as Invoice 17."""
     title = words.say(TITLES[issued.extras.kind], number=issued.printed_number)
+    if issued.extras.statement:  # the partner writes its own document, so this one bills nothing in its name
+        return title
     numbers = issued.numbers
     if numbers and issued.extras.kind is DocumentKind.INVOICE:
         parts = (

@@ -125,7 +125,7 @@ def _trading_terms(town: Town, charter: Charter, gettext: Gettext) -> Iterator[s
     )
     yield gettext(
         "All members must be peer-to-peer markets, and use the order books of %(books)s. Only orders are "
-        "binding, and bills follow the same rules as without a charter. Expect no further saving.",
+        "binding, and bills follow the same rules as without a charter. Expect almost no saving.",
         books=town.settings.market_id,
     )
 

@@ -9,7 +9,7 @@ from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.items import OpenItem, open_items
-from market.billing.customers import Customer, Language
+from market.billing.customers import Customer, Language, partner_account
 from market.billing.vat import REVERSE_CHARGE, TREATMENTS, is_foreign
 from market.billing.wording import Wording
 from market.households.household import FormerMeter, Household
@@ -87,6 +87,16 @@ def _lead_to_new_home() -> ResponseReturnValue | None:
     is_asked = request.endpoint == "office.customer.show" and request.view_args == {"name": "new"}
     if is_asked and the_portal().records.household("new") is None:
         return redirect(url_for("office.members.new"), code=303)
+    return None
+
+
+@bp.before_request
+def _lead_to_partner() -> ResponseReturnValue | None:
+    """Lead from a link to another utility, which has no home, to its account."""
+    name = (request.view_args or {}).get("name", "")
+    is_asked = request.endpoint == "office.customer.show" and name.startswith(partner_account(""))
+    if is_asked and the_portal().records.household(name) is None:
+        return redirect(url_for("office.accounts.statement", name=name), code=303)
     return None
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from chaincode.accounts.debts import BookDebtInvoice
 from chaincode.accounts.errors import LessOwed
 from chaincode.accounts.invariants import faults_of_state
 from chaincode.accounts.records import Debt
@@ -26,6 +27,7 @@ from chaincode.governance.messages import (
 from chaincode.governance.records import Admission, ObserverOwners
 from chaincode.metering.records import OpenPeriod
 from chaincode.registry.records import LastDay, OrganisationId
+from chaincode.testing import caller
 from tests.chaincode.escrow import world as escrow
 from tests.chaincode.governance.trading_members import AUDITOR, EUR, TradingMembers, utility
 from tests.chaincode.governance.world import admin, node_id
@@ -134,6 +136,19 @@ def test_the_creditor_books_a_former_members_payment_and_the_members_book_a_paym
     assert ledger.vote("south", twice).status is Status.FAILED
     assert ledger.debts() == {}
     assert len(ledger.departure("hill").final.debts) == 2
+    assert faults_of_state(ledger.committed) == []
+
+
+def test_the_invoice_to_a_former_member_is_booked_like_any_other(ledger):
+    first_day = ledger.time_s // DAY_S
+    ledger.pay("hill", "south", 7 * EUR)
+    ledger.remove("hill")
+    ledger.advance_to(ledger.time_s + DAY_S)
+    paid = BookDebtInvoice(
+        debtor="hill", from_day=first_day, until_day=ledger.time_s // DAY_S, paid_nano=7 * EUR
+    )
+    ledger.submit(caller("south.bank", "settlement-agent"), "accounts:book_debt_invoice", paid)
+    assert ledger.debts() == {}
     assert faults_of_state(ledger.committed) == []
 
 

@@ -16,6 +16,7 @@ from market.billing.bank.items import open_items
 from market.billing.bills.key import BillingError
 from market.billing.customers import read_customers
 from market.billing.invoicing import documents
+from market.billing.invoicing.numbering import Gap, write_gap
 from market.office.bank.bank_files import state_of, write_ready
 from market.office.bank.bookkeeping import export_month
 from market.office.bank.service import BankService, catch_up
@@ -250,7 +251,7 @@ async def test_killed_runs_and_partial_payments_book_each_cent_once(tmp_path, mo
 
         with monkeypatch.context() as patch:
             patch.setattr(partner_payments, "book_claim", killed_after_the_booking)
-            await north.book(100, "2026 2024-06/EAST/NO RTH", "invoice-9")
+            await north.book(100, "2024 06/EAST/NO RTH", "invoice-9")
         await catch_up(north.town.invoices, north.market.member("bank"), north.today)
         assert north.owed_nano() == 2 * 10**9
         assert (await north.book(201, "2024-06/east/north", "invoice-1")).items == []  # more than is open
@@ -261,7 +262,7 @@ async def test_killed_runs_and_partial_payments_book_each_cent_once(tmp_path, mo
         assert east.invoice(JUNE).pay_cents == -300  # the payment of an invoice does not close the month
 
 
-async def test_a_payment_that_names_no_month_keeps_that_month_from_being_invoiced(tmp_path, monkeypatch):
+async def test_a_month_that_may_be_paid_already_is_not_invoiced(tmp_path, monkeypatch):
     async with two_markets(tmp_path) as markets:
         _, east = clerks = [Clerk(each, "vat_percent: 20") for each in markets]
         await owe(clerks, JUNE, monkeypatch)
@@ -269,6 +270,10 @@ async def test_a_payment_that_names_no_month_keeps_that_month_from_being_invoice
         await markets[0].member("bank").submit("accounts:confirm_debt_paid", paid)
         with pytest.raises(UtilitiesError, match="booked already"):
             east.invoice(JUNE)
+        await owe(clerks, AUGUST, monkeypatch)
+        write_gap(east.town.invoices, Gap(lost_months=("2024-08",)))
+        with pytest.raises(UtilitiesError, match="restore may have lost"):
+            east.invoice(AUGUST)
 
 
 async def test_a_payout_to_a_partner_needs_an_approved_iban_and_keeps_to_the_limit(tmp_path, monkeypatch):
@@ -310,6 +315,7 @@ async def test_the_console_and_the_command_write_documents_that_an_invoice_run_p
             assert "Document 1 has 15.18" in text_of(page)
             assert browser.post("/console/utilities/invoice", data=form | {"write": ""}).status_code == 422
             assert "is still open" in browser.post("/console/utilities", data=form | {"amount": "1"}).text
+            assert browser.get("/office/homes/partner-east").location == "/office/accounts/partner-east"
             for path in ("/office/invoices", "/office/bank", "/office/changes"):
                 assert (await asyncio.to_thread(browser.get, path)).status_code == 200
 
