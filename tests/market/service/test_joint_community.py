@@ -11,9 +11,11 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
+from chaincode.accounts.records import DebtLine
 from chaincode.api import Int64Array
 from market.billing.bills.proof import check_proof
 from market.billing.bills.statement import audit, read_match
+from market.billing.invoicing import partner_documents
 from market.commands.bill.proof_report import _lines
 from market.commands.market import charters, utilities
 from market.households.household import Household
@@ -285,13 +287,17 @@ def test_command_and_console_list_the_calculated_energy_and_debt_by_day_after_a_
     books.add_day(corrected, METERS)
     given_wh = sum(wh for (name, _), wh in books.given_wh.items() if name == "north")
     with signed_in(valley.north, Role.AUDITOR) as browser:
-        shared = browser.get("/console/utilities.json").json["statements"][0]["shared"]
+        [statement] = browser.get("/console/utilities.json").json["statements"]
+        shared = statement["shared"]
         assert "Correction by north" in browser.get("/console/utilities").text
         assert (
             browser.get("/console/utilities.csv").text == command("utilities", valley.north, "--csv").stdout
         )
         assert browser.get("/console/utilities.csv?month=June").status_code == 400
     assert shared["delivered_nano"] == net_debt(books.debts, "east", "north")
+    items = list(partner_documents._items([DebtLine(**line) for line in statement["lines"]]))
+    assert sum(item.cents for item in items) == pytest.approx(shared["delivered_nano"] / 10**7, abs=1.5)
+    assert partner_documents.PAYMENTS not in {item.name for item in items}  # it is energy or compensation
     assert shared["given_wh"] == pytest.approx(given_wh, abs=1)
     shown = words(command("utilities", valley.east))
     assert "amount (EUR)" in shown
