@@ -145,7 +145,7 @@ def test_mistakes_in_a_charter_are_refused_with_their_remedy_and_nothing_is_sign
         (("--first-day", "2.6.2024"), "such as 2027-03-01"),
         (("--first-day", "2024-06-01"), "must be after today"),
         (("--energy-price", "six"), "in cents per kWh"),
-        (("--energy-price", "999999"), "between 0 and"),
+        (("--energy-price", "999999 ct"), "between 0 and"),
         (("--most-kw", "west=5"), "west, which is no member"),
         (("--most-kw", "0"), "between 1 and 100000 kW"),
     ):
