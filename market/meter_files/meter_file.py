@@ -127,7 +127,7 @@ def read_meter_file(
     With `leave_out_faults` a home whose values cannot be used is left out, unless it is the only one.
     `connections_kw` has the registered connections, by which `plausibility` judges the homes that it names.
     With `keeps_high_power`, values far above these are no fault, because the caller holds them for a clerk.
-    A question about the time zone offers `expected_zone`.
+    A question about the time zone offers `expected_zone`, which also explains meters with different offsets.
 
     Raises
     ------

@@ -6,6 +6,7 @@ import pytest
 
 from tests.lives.life import Life, Step
 from tests.lives.machine import Result
+from tests.lives.model.street import time_s
 from tests.lives.outcomes import Fault
 from tests.lives.story import as_test, shortened
 
@@ -21,6 +22,17 @@ def test_a_price_that_a_restore_has_lost_is_corrected_back():
         life.wait(days=5)
         first, correction = (each.cents for _, each in sorted(life.documents.items()) if each.home == "ann")
     assert first < first + correction < 0
+
+
+def test_late_readings_of_two_meters_may_lie_on_both_sides_of_a_change_of_the_clocks():
+    with Life("sharing") as life:
+        life.wait(days=26)
+        life.wait(days=26)
+        life.wait(days=1, silent="roof")  # 24 March
+        life.wait(days=5)
+        life.wait(days=1, silent="house")  # 30 March
+        life.deliver_late_readings()
+        assert life.market.readings()[time_s(date(2026, 3, 30))].keys() == {"ann", "bob", "cleo"}
 
 
 def test_a_fault_is_told_as_a_short_test_that_repeats_it(monkeypatch):

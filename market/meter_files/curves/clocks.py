@@ -37,6 +37,7 @@ def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> t
         return time_zone(recording.zone)
     changing = None
     offsets = set[int]()
+    first_times = set[tuple[int, int]]()  # Unix seconds, and their offset
     for series in recording.series.values() if every is None else every:
         offsets_s = np.asarray(series.offset_s)
         if (bare := offsets_s == NO_OFFSET).any():
@@ -45,11 +46,16 @@ def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> t
         if changing is None and (offsets_s != offsets_s[0]).any():
             changing = series
         offsets.add(int(offsets_s[0]))
+        if offsets_s[0]:
+            first_times.add((int(series.clock_s[0] - offsets_s[0]), int(offsets_s[0])))
     if changing is not None:
         return _zone_like(recording, changing)
     if len(offsets) > 1:
         offsets -= {0}
     if len(offsets) > 1:
+        # Some meters may have only days before the clocks change, and others only days after it.
+        if recording.expected_zone and _has_offsets(recording.expected_zone, first_times):
+            return recording.expected_zone
         hours = ", ".join(str(fixed_offset(offset)) for offset in sorted(offsets))
         problem = Message("its times are in %(offsets)s", offsets=hours)
         raise recording.ask(None, None, problem, _likely_zone_option(recording))
@@ -94,13 +100,18 @@ def _zone_like(recording: Recording, series: RawSeries) -> ZoneInfo:
     around = {(int(at_s[place]), int(offsets_s[place])) for place in order[np.r_[changes, changes + 1]]}
     for name in _zone_names():
         zone = ZoneInfo(name)
-        if all(
-            datetime.fromtimestamp(at_s, zone).utcoffset() == timedelta(seconds=off_s)
-            for at_s, off_s in around
-        ):
+        if _has_offsets(zone, around):
             return zone
     problem = Message("its offsets from UTC change as in no time zone")
     raise recording.ask(series.lines[0], None, problem, _likely_zone_option(recording))
+
+
+def _has_offsets(zone: tzinfo, times: Iterable[tuple[int, int]]) -> bool:
+    """Tell whether a time zone has the given offset from UTC at each of some times, both in seconds."""
+    return all(
+        datetime.fromtimestamp(at_s, zone).utcoffset() == timedelta(seconds=offset_s)
+        for at_s, offset_s in times
+    )
 
 
 def instants(raw: RawSeries, zone: tzinfo, label: Label | None) -> Times:
