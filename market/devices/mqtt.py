@@ -190,7 +190,7 @@ class MqttDevices:
                 )
                 for name in stale
             ]
-        unavailable = [name for name in ("battery_w", "stored_wh") if name in stale]
+        unavailable: list[str] = [name for name in ("battery_w", "stored_wh") if name in stale]
         if self._has_sun is None and last_sun is not None:
             self._note_sun()
         if self._has_sun and "sun_w" not in states and not _may_be_night(last_sun, states, now_s):

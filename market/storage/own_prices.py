@@ -21,7 +21,14 @@ from market.tariffs.marketable import require_marketable
 from market.tariffs.mistakes import no_prices
 from market.tariffs.price_lines import extended
 from market.tariffs.tariff import Tariff, TariffError
-from market.tariffs.unit_slips import doubtful_cents, high_cents, is_doubtful, listed_cents, unit_message
+from market.tariffs.unit_slips import (
+    doubtful_cents,
+    high_cents,
+    is_doubtful,
+    lacks_decimal_mark,
+    listed_cents,
+    unit_message,
+)
 from wattloom.messages import Message, Remedy
 
 UTILITY_EXAMPLE_CENTS: Final = frozenset(map(Decimal, (16, 24, 36)))
@@ -83,7 +90,10 @@ def unconfirmed_slips(town: Town, tariff: Tariff, key: SharingKey, since: date) 
 
 def require_own_prices(town: Town, tariff: Tariff, since: date, key: SharingKey | None = None) -> None:
     """Raise `PricesUnconfirmed` unless a tariff and the sharing key may be billed from a day on."""
-    if town.is_simulated:
+    if town.is_simulated:  # it may use any example, but its invoices too would stop at a very high price
+        slips = unconfirmed_slips(town, tariff, key or town.sharing_key(), since)
+        if high := [cents for cents in slips if lacks_decimal_mark(cents, tariff.currency)]:
+            raise PricesUnconfirmed(unit_message(town.settings.tariff, high))
         return
     if example := unconfirmed_example(town, tariff, since):
         raise _still_example(town, example)

@@ -111,6 +111,15 @@ def changed_values(cells: Cells, before: Sequence[TariffChoice]) -> dict[str, ob
     return {field: value for field, value in values.items() if value != getattr(newest, field)}
 
 
+def holds_already(cells: Cells, before: Sequence[TariffChoice]) -> bool:
+    """Tell whether a row names values, and the home has had all of them since the row's day or earlier."""
+    since = read_day(cells.get("tariff_since", ""), "tariff_since")
+    named = [field for column, field in CHOICE_FIELDS.items() if column in cells]
+    if since is None or not named or changed_values(cells, before):
+        return False
+    return all(day <= since for field in named for day, _ in history_of(tuple(before), field))
+
+
 def high_own_price(cells: Cells, before: Sequence[TariffChoice], tariff: Tariff) -> Decimal | None:
     """Return a row's new feed-in price if it is very high; raise `CellProblem` unless it is confirmed."""
     cents = changed_values(cells, before).get(FEED_IN)

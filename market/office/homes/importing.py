@@ -369,6 +369,7 @@ class _ImportPlan:
             row._replace(cells=self._roster.with_meters_as_stored(row.cells)) for row in self._members.rows
         ]
         self._roster.note_listed(row.cells for row in rows)
+        self.prices.note_listed(row.cells for row in rows)
         self._rounded = rounded_ids(rows)
         self._lines = dict[str, int]()
         self._doubted: set[str] = set()

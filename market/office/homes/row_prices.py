@@ -1,6 +1,7 @@
 """The prices that the rows of an import give to homes, and the day from which they apply."""
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
@@ -12,7 +13,7 @@ from market.billing.customers import Customer, Language
 from market.households.household import Household
 from market.office.cells import CellProblem, Cells, read_day
 from market.office.customers.customer_cells import choices_of, customer_from
-from market.office.customers.tariff_cells import LAST_CHANGE, high_own_price, with_known_tariff
+from market.office.customers.tariff_cells import LAST_CHANGE, high_own_price, holds_already, with_known_tariff
 from market.office.homes.moves import former_tenant, next_tenant
 from market.office.homes.price_periods import PriceOutlook
 from market.office.homes.price_warnings import PriceChange, doubts_of_history, doubts_of_prices
@@ -43,6 +44,11 @@ class RowPrices:
             self._stated = town.stated_tariff()
         self.outlook: Final = PriceOutlook(town, records, today)
         self.changes: Final = list[PriceChange]()
+        self._typed_days = Counter[str]()
+
+    def note_listed(self, rows: Iterable[Cells]) -> None:
+        """Note the days of all rows, before the first row is read."""
+        self._typed_days.update(cells.get("tariff_since", "") for cells in rows)
 
     def with_inherited(self, home: Household) -> Household:
         """Give a new home the prices of the tenant who had its meter before."""
@@ -72,6 +78,9 @@ class RowPrices:
             cells["tariff_since"] = cells.get(LAST_CHANGE, "")
         if self._stated:
             cells = with_known_tariff(cells, self._stated, choices)
+        # A day that is filled down a list dates the rows that change, and takes nothing from the others.
+        if day and self._typed_days[day] > 1 and holds_already(cells, choices):
+            cells["tariff_since"] = ""
         customer = customer_from(
             cells,
             before,

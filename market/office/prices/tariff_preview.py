@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from identity import files
@@ -281,7 +282,8 @@ def _lines(tariff: Tariff) -> list[tuple[range, str, str]]:
     for named in tariff.tariffs or ():
         lists += [(f"{named.name}, ", part, own) for part, own in named.lists().items()]
         every_day = range(tariff.first, date.max.toordinal())
-        lines.append((every_day, f"{named.name}, shares", "false" if named.shares is False else "true"))
+        if named.shares is not UNSET:  # otherwise its prices decide, which the preview explains
+            lines.append((every_day, f"{named.name}, shares", "true" if named.shares else "false"))
         lines += [
             (every_day, f"{named.name}, {part}", "none") for part, own in named.lists().items() if not own
         ]

@@ -8,6 +8,7 @@ from chaincode.api.versions import NEWEST_RULES
 from market.office.customers.customer_cells import cells_of
 from market.office.homes.importing import export_homes
 from market.office.invoice_runs.tariff_entry import note_opened
+from market.storage.own_prices import PricesUnconfirmed, require_own_prices
 from market.tariffs.admission import Admission
 from tests.market.billing.several_tariffs import TARIFFS
 from tests.market.office.homes.importing import records, said, take, town  # noqa: F401
@@ -47,6 +48,15 @@ def test_a_first_day_can_be_corrected_in_both_directions_and_a_change_taken_back
         assert choices_of(records) == [("Heat pump", None, True, day)]
     take("home;tariff\nann;\n", apply=True)
     assert choices_of(records) == []
+
+
+@pytest.mark.parametrize("first_day", ["", "2024-06-10"])
+def test_a_day_that_is_filled_down_a_list_leaves_the_unchanged_homes_alone(records, take, first_day):
+    take(f"{HEADING}ann;Ann;Heat pump;;;{first_day}\nbob;Bob;;;;\n", apply=True)
+    for _ in range(2):
+        take("home;tariff;tariff_since\nann;Heat pump;2024-07-01\nbob;Heat pump;2024-07-01\n", apply=True)
+        assert choices_of(records) == [("Heat pump", None, True, first_day)]
+        assert choices_of(records, "bob") == [("Heat pump", None, True, "2024-07-01")]
 
 
 LATER = date(2024, 9, 3)
@@ -198,3 +208,11 @@ def test_the_preview_says_what_a_price_does_to_the_neighbours(take, cells, warni
     warnings = said(take(f"address;{HEADING}Road 1;ann;Ann;{cells}2024-07-01\n").warnings)
     assert len(warnings) == bool(warning)
     assert warning in "".join(warnings)
+
+
+def test_a_practice_market_refuses_a_lost_decimal_mark_when_it_is_entered(town, monkeypatch):
+    monkeypatch.setattr(type(town), "is_simulated", True)
+    require_own_prices(town, town.stated_tariff(), FIRST)
+    (town.path / "tariff.yaml").write_text(TARIFFS.replace("8.03", "803"))
+    with pytest.raises(PricesUnconfirmed, match="803"):
+        require_own_prices(town, town.stated_tariff(), FIRST)
