@@ -33,11 +33,12 @@ class _Secrets(NamedTuple):
         return is_same and earlier.passkeys <= self.passkeys
 
 
-def end_access(town: Town, old: Town | None) -> list[str]:
+def end_access(town: Town, old: Town | None, renamed: Town | None) -> list[str]:
     """End all sessions, pairings, API tokens and links, remove or lock accounts, and return notes.
 
     Staff, auditors and guests are always locked. A treasurer who works alone keeps the password, because no
     colleague can have removed that account. `old` is the folder in which the market has run last.
+    Without it, `renamed` may tell of some removals, but not that there were no others.
     """
     for file in (town.keys / "portal.key", *town.keys.glob(f"*/{PAIRING}")):
         file.unlink(missing_ok=True)
@@ -48,7 +49,9 @@ def end_access(town: Town, old: Town | None) -> list[str]:
         for token in (tokens := accounts.tokens.all()):
             accounts.tokens.revoke(token)
         works_alone = [each.role for each in accounts.of_home("")] == [Role.STAFF]
-        removed, doubtful = _follow_old_accounts(town, accounts, old)
+        sharing = _sharing_a_home(accounts) if renamed else set()
+        removed, doubtful = _follow_old_accounts(town, accounts, old or renamed)
+        doubtful |= sharing
         locked: dict[Role, list[str]] = {role: [] for role in Role}
         for each in accounts.everybody():
             is_trusted = each.role is Role.HOME or (works_alone and not each.home)
@@ -91,9 +94,7 @@ def _follow_old_accounts(town: Town, accounts: Accounts, old: Town | None) -> tu
         with suppress(DatabaseUnusable):
             later = _read_secrets(old.accounts_url)
     if not later:  # any resident who shares a home may have been removed
-        residents = [each for each in everybody if each.role is Role.HOME]
-        in_home = Counter(each.home for each in residents)
-        return [], {each.name for each in residents if in_home[each.home] > 1}
+        return [], _sharing_a_home(accounts)
     earlier = _read_secrets(town.accounts_url)
     gone = [
         each for each in everybody if each.name not in later or later[each.name][:2] != earlier[each.name][:2]
@@ -101,6 +102,12 @@ def _follow_old_accounts(town: Town, accounts: Accounts, old: Town | None) -> tu
     removed = [each.name for each in gone if _remove(town, accounts, each)]
     changed = {name for name in earlier.keys() & later.keys() if not later[name].outlasts(earlier[name])}
     return removed, changed | {each.name for each in gone}
+
+
+def _sharing_a_home(accounts: Accounts) -> set[str]:
+    residents = [each for each in accounts.everybody() if each.role is Role.HOME]
+    in_home = Counter(each.home for each in residents)
+    return {each.name for each in residents if in_home[each.home] > 1}
 
 
 def _remove(town: Town, accounts: Accounts, account: Account) -> bool:

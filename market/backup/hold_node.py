@@ -137,7 +137,10 @@ def restore_node(town: Town, survivor: Survivor | None) -> list[str]:
         "Earlier trades end by themselves, and earlier purses can be emptied after their term"
     )
     if survivor is not None:
-        return [f"the hold node has the newest database, from {survivor.path}, but {pause}"]
+        return [
+            f"the hold node has the newest database, from {survivor.path}, but {pause}. If that is the "
+            "node's own folder and no copy, restore again into a new folder, and name it with --hold-node"
+        ]
     notes = [
         f"the hold node's database has not survived, so {pause}. If the node's folder still exists, restore "
         "again into a new folder with --hold-node instead"

@@ -2,12 +2,14 @@
 
 import os
 from contextlib import suppress
+from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
 from identity import files
 from market.backup.archive import MarketDescription
 from market.storage.folder import RESTORED_TO, SALT_KEY, SETTINGS, Town
+from market.storage.last_backup import last_backup
 from wattloom.errors import WattloomError
 
 
@@ -43,6 +45,20 @@ def find_old_folders(town: Town, facts: MarketDescription, target: Path) -> OldF
     with suppress(WattloomError, OSError):
         return OldFolders(last, Town(last) if last in others else None, others)
     return OldFolders(last, None, others)
+
+
+def find_renamed(old: OldFolders, facts: MarketDescription) -> Town | None:
+    """Return the newest folder that knows the backup, if the last one is gone. It may be only a copy."""
+    if old.town is not None:
+        return None
+    found = []
+    for folder in old.others:
+        with suppress(WattloomError, OSError):
+            town = Town(folder)
+            # In a folder from before the backup, newer accounts would look as if they had been removed.
+            if (noted := last_backup(town)) and noted.made_at_s >= facts.made_at_s:
+                found.append((max(file.stat().st_mtime for file in folder.iterdir()), town))
+    return max(found, key=itemgetter(0))[1] if found else None
 
 
 def note_restore(old: OldFolders, target: Path) -> None:

@@ -22,7 +22,7 @@ from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
 from market.backup.encryption import keys_near
 from market.backup.lost_invoices import Resumed
-from market.backup.old_folders import find_old_folders, note_restore
+from market.backup.old_folders import find_old_folders, find_renamed, note_restore
 from market.backup.printed_numbers import count_lost
 from market.backup.revoked_keys import revoke_again
 from market.backup.verifying import problems_of
@@ -128,12 +128,17 @@ def restore(
             last_invoice = last_invoice or facts.last_invoice + most_lost
         old = find_old_folders(town, facts, folder)
         _require_gone(town, facts, old.town)
+        if renamed := find_renamed(old, facts):
+            notes.append(
+                f"removals and revocations are taken from {renamed.path}; if that is only a copy of the old "
+                "folder, keys that were revoked after it was made are valid again"
+            )
         survivor = hold_node.surviving_node(town, old, wishes.hold_node)
         until_moved.enter_context(hold_node.holding_key(survivor))
         notes += hold_node.restore_node(town, survivor)
         _resume_records(town, facts)
         if facts.is_solo:
-            notes += revoke_again(town, old.town)
+            notes += revoke_again(town, old.town or renamed)
         else:
             tell("the old machine is locked out, and the ledger is compared with the backup")
             endpoint = replace(endpoint_of(town), clock=clock)
@@ -145,7 +150,7 @@ def restore(
         if wishes.last_invoice is not None or wishes.last_printed:
             invoices = lost_invoices.resume(town, wishes.last_invoice, last_printed=wishes.last_printed)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
-        notes += end_access(town, old.town)
+        notes += end_access(town, old.town, renamed)
         RecoveryCode(town.keys).accept(keys, is_from_owner=bool(wishes.keys))
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
         settings_edits.set_databases(scratch / SETTINGS, urls)

@@ -64,6 +64,17 @@ def test_the_old_folder_tells_who_was_removed_and_whose_password_has_changed(old
         ]
 
 
+def test_a_renamed_old_folder_still_tells_who_was_removed(old, tmp_path):
+    lost, file = old
+    with closing(Accounts.of(lost)) as accounts:
+        accounts.remove("bob", now_s=0)
+    lost.path.rename(tmp_path / "renamed")
+    town, outcome = restored(file, lost.path)
+    assert who_signs_in(town) == []
+    [note] = [each for each in outcome.notes if "are removed again: " in each]
+    assert sorted(note.partition(": ")[2].split(", ")) == ["bob", "former"]
+
+
 def test_without_the_old_folder_residents_who_share_a_home_need_links_from_its_customer(old, tmp_path):
     lost, file = old
     shutil.rmtree(lost.path)
