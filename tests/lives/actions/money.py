@@ -28,7 +28,7 @@ def write_document(life, home, kind, cents):
     life.cancellable.append(documents + 1)
 
 
-@action(1, when=is_running, writes=12, number=lambda life: life.cancellable)
+@action(4, when=is_running, writes=12, number=lambda life: life.cancellable)
 def cancel_document(life, number):
     only_if(number in life.cancellable)
     life.clerk.write("cancel", number, "--write")
@@ -77,7 +77,7 @@ def _returnable(life):
     return [each for each in made if each.message_id and not each.is_returned]
 
 
-@action(4, when=_returnable, which=range(4), reason=("AM04", "AM04", "AC04"))
+@action(10, when=_returnable, which=range(4), reason=("AM04", "AM04", "AC04"))
 def return_payment(life, which, reason):
     """Let the bank return a recent debit or payout, for lack of money or because the account is closed."""
     payment = _returnable(life)[::-1][which % len(_returnable(life))]
@@ -130,9 +130,14 @@ def _has_booked(life):
     return is_running(life) and life.statements
 
 
-@action(4, when=_has_booked, writes=6, which=range(4), twice=(False, True))
+def _has_returned_debit(life):
+    returns = [each for each in life.bank.payments if each.kind == "return" and each.is_booked]
+    return is_running(life) and any(each.cents < 0 for each in returns)
+
+
+@action(12, when=_has_returned_debit, writes=6, which=range(4), twice=(False, True))
 def collect_again(life, which, twice=False):
-    _follow_up(life, "collect-again", _numbers_in_state(life, "returned", "part-paid"), which, twice)
+    _follow_up(life, "collect-again", _numbers_in_state(life, "returned"), which, twice)
 
 
 @action(4, when=_has_booked, writes=6, which=range(4), twice=(False, True))

@@ -84,7 +84,11 @@ def buy_purse(life, home):
         raise Refused
 
 
-@action(8, when=_trades_in_private, buyer=_buyers, hour=(15, 16), price=(12, 20))
+def _buyers_without_panels(life):
+    return [home for home in _buyers(life) if life.street.homes[home].flat != "roof"]
+
+
+@action(8, when=_trades_in_private, buyer=_buyers_without_panels, hour=(15, 16), price=(12, 20))
 def trade_in_private(life, buyer, hour, price):
     """Buy from the roof for this afternoon. The money is held now, and paid after the next morning."""
     start_s, energy_wh = time_s(life.today, hour), 1_000
@@ -126,7 +130,7 @@ def _homes_with_purses(life):
     return [home for home in life.street.homes if _desk(life, home).purses().total_nano]
 
 
-@action(2, when=_trades_in_private, home=_homes_with_purses)
+@action(6, when=_trades_in_private, home=_homes_with_purses)
 def empty_purses(life, home):
     """Press the button "Move it to my account"."""
     desk = _desk(life, home)
