@@ -33,7 +33,7 @@ def test_figures_are_as_described(sign_in, portal):
         if path == "/console/history.json":  # it needs a running ledger; see test_key_history.py
             continue
         asked = staff if path.startswith(("/homes", "/console", "/office")) else home
-        answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}", name="home0001"))
+        answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}", name="home0001", organisation="town"))
         assert answer.status_code == 200, path
         [content] = operations["get"]["responses"]["200"]["content"].values()
         Draft202012Validator({**content["schema"], "components": description["components"]}).validate(
