@@ -37,7 +37,7 @@ UNSEAL += "DROP TABLE appliance_runs; DROP TABLE reading_changes; DROP TABLE lat
 UNSEAL += "ALTER TABLE journal DROP COLUMN kind; ALTER TABLE journal DROP COLUMN detail; "
 UNSEAL += "ALTER TABLE journal DROP COLUMN message; DROP TABLE unread_files; "
 UNSEAL += "ALTER TABLE meter_findings DROP COLUMN message; "
-UNSEAL += "UPDATE alembic_version SET version_num = '0015'"
+UNSEAL += "DROP TABLE file_imports; UPDATE alembic_version SET version_num = '0015'"
 
 
 def add(records, home="", subject=ChangeSubject.CUSTOMER, at_s=1_000, iban=""):
