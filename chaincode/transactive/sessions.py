@@ -189,7 +189,7 @@ def create(ctx: Context, request: OpenSession, *, has_host: bool = False) -> Ses
         if agreed.metered and organisation_of(party_id) != ctx.caller.organisation:
             raise InvalidArgument(reason=f"a metered session is for homes of {ctx.caller.organisation}")
     organisations = set(map(organisation_of, request.homes))
-    require_one_currency(ctx, {ctx.caller.organisation, *organisations})
+    require_one_currency(ctx, organisations | {ctx.caller.organisation})
     if gain_caps.caps_differ(ctx, organisations, agreed.delivery()):
         raise InvalidArgument(reason="the utilities of all homes must cap gains at that time, or none")
     session = Session(
