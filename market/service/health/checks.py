@@ -249,9 +249,9 @@ def _worst_first(checks: Iterable[Check]) -> list[Check]:
 
 
 def _write_records(town: Town, records: Records) -> None:
-    records.require_writable()
-    if not town.records_url.startswith("sqlite"):  # a new connection may reach another server
+    if not town.records_url.startswith("sqlite"):  # first, because its error names the remedy for a standby
         require_unlocked(town.records_url)
+    records.require_writable()
 
 
 def _accounts(town: Town) -> Check:
