@@ -429,7 +429,8 @@ def test_figures_of_the_console_are_as_described(console):
     for path, operations in description["paths"].items():
         if path.startswith("/console/"):
             [content] = operations["get"]["responses"]["200"]["content"].values()
-            answer = console.auditor.get(path.format(height=console.paid.height, place=console.paid.index))
+            address = path.format(height=console.paid.height, place=console.paid.index, organisation="east")
+            answer = console.auditor.get(address)
             assert not answer.json.get("problem"), path
             Draft202012Validator({**content["schema"], "components": description["components"]}).validate(
                 answer.json
