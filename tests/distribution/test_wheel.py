@@ -50,6 +50,7 @@ EXTRAS = {
     "market/service/computing/tls_errors.py": "cluster",
     "market/": "market",
     "wattloom/databases.py": "identity",
+    "wattloom/lock_waits.py": "identity",
     "wattloom/postgres.py": "identity",
 }
 """The extra that files need, by the first path that theirs begins with; all others need none."""
