@@ -83,28 +83,32 @@ def _by_hour(charges, source):
 class Tariffs:
     """The tariffs of a file, and the narrowest prices of those that share; `names` has each home's tariff."""
 
-    def __init__(self, file, names):
+    def __init__(self, file, names, named_from):
         main = yaml.safe_load(file.read_text("utf-8"))
-        self._names = names
+        self._names, self._named_from = names, named_from
         self._prices = {"": Prices.of(main)} | {
             each["name"]: Prices.of(main | each) for each in main["tariffs"]
         }
         sharing = [each for each in self._prices.values() if each.shares]
         fee = np.min([each.fee for each in sharing], axis=0)
         utility = np.min([each.utility - each.fee for each in sharing], axis=0) + fee
-        self.narrowest = Prices(utility, fee, max(each.feed_in for each in sharing), 0, 0)
+        self._narrowest = Prices(utility, fee, max(each.feed_in for each in sharing), 0, 0)
+
+    def narrowest(self, day):
+        """Days that were opened before any home had a named tariff keep the main tariff's prices."""
+        return self._narrowest if day >= self._named_from else self._prices[""]
 
     def of(self, home):
         return self._prices[self._names.get(home, "")]
 
 
-def costs_of_day(tariffs, homes, *, on_ledger=False):
+def costs_of_day(tariffs, day, homes, *, on_ledger=False):
     """Return by home what it pays for energy and what it earns, in cents without VAT."""
     net_wh = np.array([wh * tariffs.of(home).shares for home, wh in homes.items()])
     drawn_wh, fed_wh = np.maximum(net_wh, 0), np.maximum(-net_wh, 0)
     shared_wh = np.minimum(drawn_wh.sum(0), fed_wh.sum(0))
     bought_wh, sold_wh = (wh * shared_wh / np.maximum(wh.sum(0), 1) for wh in (drawn_wh, fed_wh))
-    narrowest = tariffs.narrowest
+    narrowest = tariffs.narrowest(day)
     inside = (narrowest.utility - narrowest.fee + narrowest.feed_in) / 2
     costs = {}
     for row, home in enumerate(homes):
@@ -132,7 +136,7 @@ def ledger_cents(tariffs, readings, billed):
     """Return by home what the ledger takes for some days."""
     found = Counter()
     for day in billed:
-        for home, (pays, earns) in costs_of_day(tariffs, readings[day], on_ledger=True).items():
+        for home, (pays, earns) in costs_of_day(tariffs, day, readings[day], on_ledger=True).items():
             found[home] += pays - earns
     return found
 
@@ -141,7 +145,7 @@ def invoice_cents(tariffs, readings, month):
     """Return by home the total of a month's invoice."""
     net, income = Counter(), Counter()
     for day in month:
-        for home, (pays, earns) in costs_of_day(tariffs, readings[day]).items():
+        for home, (pays, earns) in costs_of_day(tariffs, day, readings[day]).items():
             net[home] += pays + tariffs.of(home).fixed_cents / len(month)
             income[home] -= earns
     return {

@@ -21,6 +21,9 @@ APRIL = recount.days(date(2026, 4, 1), date(2026, 4, 30))
 MAY_PAID = recount.days(date(2026, 5, 1), date(2026, 5, 14))
 """The tutorial ends on 18 May, and the ledger moves a day's money three days after its end."""
 
+OPENED_AFTER_IMPORT = date(2026, 4, 8)
+"""The market opens its first week before the clerk imports the customers and their tariffs."""
+
 MOVED_OUT, MOVED_IN, MOVED_ON = "home0003", "home0201", date(2026, 4, 4)
 SILENT, RETURNED = "home0006", "home0007"
 BY_TRANSFER = {"home0008", MOVED_IN}
@@ -44,7 +47,8 @@ def check_books(folder):
     def home_of(meter, day):
         return MOVED_IN if homes[meter] == MOVED_OUT and day >= MOVED_ON else homes[meter]
 
-    prices = recount.Tariffs(town / "tariff.yaml", {each["home"]: each["tariff"] for each in customers})
+    names = {each["home"]: each["tariff"] for each in customers}
+    prices = recount.Tariffs(town / "tariff.yaml", names, OPENED_AFTER_IMPORT)
     daily = sorted(town.glob("readings/done/grid-*.csv"))
     estimated = recount.with_estimates(recount.read_meters(daily, home_of), SILENT)
     measured = recount.read_meters([*daily, desk / "late-readings.csv"], home_of)
