@@ -69,7 +69,8 @@ def _salt(path: Path) -> dict[str, float]:
     """Write the state's secret. The memory includes the pages of the store's file that the block reads."""
     with Store(path) as store:
         world = WorldState(store, CONTRACTS)
-        before_mb, began_s = _peak_mb(), time.process_time()
+        before_mb = _peak_mb()
+        began_s = time.process_time()
         _commit(store, world, {LEDGER: {SECRET_KEY: b'{"secret":"%064d"}' % 1}})
         return {"cpu_s": round(time.process_time() - began_s, 1), "more_mb": _peak_mb() - before_mb}
 

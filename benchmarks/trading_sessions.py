@@ -76,7 +76,8 @@ class PlanningTown(TradingTown):
         books.planned[day] = plans_wh, self._period(day, prices)
 
     async def _order(self, slot: OrderSlot) -> None:
-        day, place = self.ledger.calendar.day(slot.start_s), self.ledger.calendar.place(slot.start_s)[1]
+        day = self.ledger.calendar.day(slot.start_s)
+        place = self.ledger.calendar.place(slot.start_s)[1]
         orders = []
         for rows, books in self.groups:
             orders += await find_orders(

@@ -73,7 +73,8 @@ async def _follow_home(
 ) -> set[str]:
     """End a home's revoked browser and agents as the family did; return the IDs that are done."""
     name, party_id = home.home, town.party(home.home)
-    member, hosted_id = town.member(name), town.agent(name).client_id
+    member = town.member(name)
+    hosted_id = town.agent(name).client_id
     agents = [each for each in later.clients.values() if each.party_id == party_id and _is_agent(each)]
     ended = {each.client_id for each in agents} & revoked
     async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:

@@ -17,7 +17,8 @@ def with_high_prices(town: Town, customers: Customers, tariff: Tariff, month: da
     days = days_of(month)
     high = {}
     for home, customer in customers.homes.items():
-        first, last = max(days[0], customer.since or date.min), min(days[-1], customer.until or date.max)
+        first = max(days[0], customer.since or date.min)
+        last = min(days[-1], customer.until or date.max)
         for choice in (
             choices_between(customer.tariffs, first, last) if customer.tariffs and first <= last else ()
         ):
