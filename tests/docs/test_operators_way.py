@@ -33,7 +33,7 @@ from tests.docs.pages import ROOT, Page
 from tests.market.commands.market.support import FakeClock
 from tests.network import packages
 from tests.network.clock import move_clock
-from tests.network.waiting import wait_for
+from tests.network.waiting import TIMEOUT_S, wait_for
 from tests.releases.shell import ask, attempt, run
 from tests.support.fixed_dates import FixedDay
 from wattloom.ports import free_address, reserve_hundred
@@ -267,21 +267,16 @@ def admit_second_utility(first_port):
         assert [each.party_id for each in views.homes()] == [f"hill.{home}" for home in HOMES]
 
 
-def load_with_orders(admin, first_port):
-    """Run Locust until the ledger has taken some orders; its exit code says that none has failed."""
-
-    def count_orders():
-        newest = admin.describe().height
-        return len(list(admin.events(first, to_height=newest, contract="auction", name="order_placed")))
-
-    first = admin.describe().height
+def be_refused_a_load_test(first_port):
+    """Run plain Locust, which must leave a ledger alone that people trade on."""
     command = [
         *(sys.executable, "-m", "locust", "-f", run("loadtest locustfile orders").strip()),
         *("--headless", "--users", "1", "--host", f"127.0.0.1:{first_port + 20}"),
         *("--ledger", "valley", "--organisation", "valley/organisations/south"),
     ]
-    with started(command, "locust.log") as until:
-        until(lambda: count_orders() >= 3, "Locust places orders")
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert ended.returncode == 1
+    assert "was not made for load tests" in ended.stderr
 
 
 def restore_without_read_model():
@@ -367,7 +362,7 @@ def test_a_pilot_grows_into_a_consortium_and_its_money_is_right(network):
         take_the_tutorials_vote(admin)
         plugin_height = vote_for_plugin(admin)
         admit_second_utility(first_port)
-        load_with_orders(admin, first_port)
+        be_refused_a_load_test(first_port)
         until(lambda: admin.describe().height >= plugin_height, "the plug-in begins")
         assert admin.submit("board:say", {"word": "hello"}, dict).result == {"word": "hello"}
         assert len(shown_bills(views)) == len(HOMES)

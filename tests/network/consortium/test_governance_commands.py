@@ -11,7 +11,7 @@ from chaincode.governance.messages import Parameters
 from chaincode.installed import RULES
 from identity.certificates import Authority
 from network.chain.validator_key import ValidatorKey
-from network.cometbft.rpc import RpcClient
+from network.cometbft.rpc import RpcClient, RpcUnavailable
 from network.consortium import governance, processes, readiness
 from network.consortium.add_node import add_observer
 from network.consortium.checks import with_free_ports
@@ -320,15 +320,7 @@ def test_a_validator_that_is_voted_out_signs_nothing_from_the_second_block_on(fi
     with RpcClient(five.node("a-1").settings().rpc_url) as rpc:
         before = int(rpc.call("status")["sync_info"]["latest_block_height"])
         assert "is executed" in vote(five, number, "abcd")
-        voted = wait_for(lambda: change_of_validators(rpc, after=before), "a-1 has executed the vote")
-        wait_for(
-            lambda: int(rpc.call("status")["sync_info"]["latest_block_height"]) > voted + 5,
-            "five more blocks",
-        )
-        signed = [height for height in range(1, voted + 6) if address in signers(rpc, height)]
-        powers = [
-            len(rpc.call("validators", height=height)["validators"]) for height in (voted + 1, voted + 2)
-        ]
+        voted, signed, powers = wait_for(lambda: read_handover(rpc, before, address), "five more blocks")
     assert signed, "it never signed"
     assert max(signed) <= voted + 1
     assert powers == [5, 4]
@@ -337,6 +329,24 @@ def test_a_validator_that_is_voted_out_signs_nothing_from_the_second_block_on(fi
         proof = client.prove_state([("governance", seat("a-1")), ("governance", seat("nobody"))])
     assert (proof.lineage.handovers[-1].height, len(proof.values)) == (voted + 1, 1)
     assert verify_state(proof, five.genesis().hash).height > voted + 1
+
+
+def read_handover(rpc, before, address):
+    """Return the height of the vote, the heights that a validator has signed, and two numbers of validators.
+
+    Return None until five more blocks exist, or while the engine restarts to drop the former validator.
+    """
+    try:
+        voted = change_of_validators(rpc, after=before)
+        if voted is None or int(rpc.call("status")["sync_info"]["latest_block_height"]) <= voted + 5:
+            return None
+        signed = [height for height in range(1, voted + 6) if address in signers(rpc, height)]
+        powers = [
+            len(rpc.call("validators", height=height)["validators"]) for height in (voted + 1, voted + 2)
+        ]
+    except RpcUnavailable:
+        return None
+    return voted, signed, powers
 
 
 def change_of_validators(rpc, *, after):
