@@ -6,7 +6,7 @@ from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound, Sta
 from chaincode.governance import keys, seats
 from chaincode.governance.errors import NodeIdMissing, TooManyObservers
 from chaincode.governance.messages import SetObservers
-from chaincode.governance.records import NODE_ID_CHARS, Admission, Observer, ObserverOwners, Observers
+from chaincode.governance.records import NODE_ID_CHARS, Admission, Observer, ObserverOwners, Observers, Seat
 
 MAX_OBSERVERS = 1_000
 
@@ -71,12 +71,23 @@ def name_observers(ctx: Context, request: ObserverOwners) -> None:
     ------
     TooManyObservers : the organisation would have named too many nodes
     """
-    key = keys.observer_owners(ctx.caller.organisation)
-    before = ctx.state.find(key, ObserverOwners) or ObserverOwners(owners={})
-    owners = before.owners | request.owners
+    organisation = ctx.caller.organisation
+    owners = _stated_owners(ctx.state, organisation) | request.owners
     if len(owners) > MAX_OBSERVERS:
         raise TooManyObservers(listed=len(owners), limit=MAX_OBSERVERS)
-    ctx.state.put(key, ObserverOwners(owners=owners))
+    ctx.state.put(keys.observer_owners(organisation), ObserverOwners(owners=owners))
+
+
+def list_former_validator(ctx: Context, seat: Seat) -> None:
+    """List a node whose seat has passed to another member, so that its own member still gets the blocks."""
+    before = load_observers(ctx.state)
+    if before.admission is not Admission.LISTED or before.listed >= MAX_OBSERVERS or seat.node_id is None:
+        return
+    if not ctx.state.exists(keys.observer(seat.node_id)):
+        set_observers(ctx, SetObservers(admission=Admission.LISTED, add=[seat.node_id]))
+    # Without its seat, nothing else would tell a later removal whose the node is.
+    owners = _stated_owners(ctx.state, seat.organisation) | {seat.node_id: seat.organisation}
+    ctx.state.put(keys.observer_owners(seat.organisation), ObserverOwners(owners=owners))
 
 
 def read_observer_owners(ctx: Context) -> ObserverOwners:
@@ -109,12 +120,17 @@ def remove_observers_of(ctx: Context, organisation: str) -> None:
         ctx.emit("observers_set", observers)
 
 
+def _stated_owners(state: State, organisation: str) -> dict[str, str]:
+    stated = state.find(keys.observer_owners(organisation), ObserverOwners)
+    return {} if stated is None else stated.owners
+
+
 def _owners_among(ctx: Context, members: Sequence[str]) -> dict[str, str]:
     """Return the nodes that belong to one of these members, by the word of one of them or by a seat."""
     owners: dict[str, str] = {}
     for name in members:
-        stated = ctx.state.find(keys.observer_owners(name), ObserverOwners) or ObserverOwners(owners={})
-        owners |= {node_id: owner for node_id, owner in stated.owners.items() if owner in members}
+        stated = _stated_owners(ctx.state, name)
+        owners |= {node_id: owner for node_id, owner in stated.items() if owner in members}
     for seat in seats.seats_and_offered(ctx.state):
         if seat.node_id is not None and seat.organisation in members:
             owners[seat.node_id] = seat.organisation

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists, Context, Forbidden, NotFound
+from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER
 from chaincode.governance import keys, quorum, seats
 from chaincode.governance.errors import KeyNotProven, NodeIdMissing, NotSuspended, TooManyValidators
 from chaincode.governance.messages import (
@@ -18,7 +19,7 @@ from chaincode.governance.messages import (
     RemoveValidator,
     TakeSeat,
 )
-from chaincode.governance.observers import observers_are_listed
+from chaincode.governance.observers import list_former_validator, observers_are_listed
 from chaincode.governance.records import KeyOwner, Seat, SeatOffer, SeatStatus, address_of
 from chaincode.registry.organisations import require_member
 from identity.digests import seat_statement
@@ -108,6 +109,11 @@ def take_seat(ctx: Context, request: TakeSeat) -> Seat:
     # WRITE
     take_back(ctx, leaving, [offer])
     _seat_node(ctx, seat)
+    for former in leaving:
+        # A member that replaces its own node, or a suspended one, may have lost that node's keys.
+        is_handed_over = former.organisation != seat.organisation and former.status is SeatStatus.ACTIVE
+        if ctx.rules_version >= MEMBERS_LEAVE_IN_ORDER and is_handed_over:
+            list_former_validator(ctx, former)
     return seat
 
 

@@ -16,6 +16,7 @@ from chaincode.governance.consensus import observer_admitted
 from chaincode.governance.errors import TooManyObservers
 from chaincode.governance.later_actions import PLACEHOLDER
 from chaincode.governance.messages import (
+    AddValidator,
     BookPayment,
     KnownAction,
     ProposalNumber,
@@ -30,7 +31,7 @@ from chaincode.registry.records import LastDay, OrganisationId
 from chaincode.testing import caller
 from tests.chaincode.escrow import world as escrow
 from tests.chaincode.governance.trading_members import AUDITOR, EUR, TradingMembers, utility
-from tests.chaincode.governance.world import admin, node_id
+from tests.chaincode.governance.world import admin, key, node_id
 from wattloom import DAY_S
 
 
@@ -81,6 +82,29 @@ def test_a_member_that_comes_back_has_its_debts_and_no_last_day(ledger):
 def name_nodes(ledger, member, **owners):
     stated = ObserverOwners(owners={node_id(node): owner for node, owner in owners.items()})
     ledger.submit(admin(member), "governance:name_observers", stated)
+
+
+@pytest.mark.parametrize(("successor", "is_kept"), [("guest", True), ("south", False)])
+def test_a_node_whose_seat_passes_to_another_member_follows_until_its_member_is_removed(successor, is_kept):
+    ledger = TradingMembers({"north": 1, "south": 1, "east": 1, "west": 1, "hill": 1})
+    ledger.agree(SetObservers(admission=Admission.LISTED))
+    ledger.add("guest")
+    node = f"{successor}-2"
+    ledger.agree(
+        AddValidator(
+            organisation=successor,
+            node=node,
+            public_key=key(node),
+            node_id=node_id(node),
+            instead_of="south-1",
+        )
+    )
+    ledger.take(node)
+    assert observer_admitted(ledger.committed, node_id("south-1")) is is_kept
+
+    assert node_id("south-1") not in ledger.departure("west").observers
+    ledger.remove("south" if is_kept else "west")
+    assert not observer_admitted(ledger.committed, node_id("south-1"))
 
 
 def test_a_removal_ends_every_observer_that_no_remaining_member_is_known_to_own(ledger):

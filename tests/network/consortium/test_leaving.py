@@ -184,7 +184,6 @@ def test_a_member_is_replaced_and_removed_with_debts_and_then_gets_nothing_more(
 
     # South comes back as an observer, and follows the blocks at north's gateway too.
     south_id = probe_node(valley.node("north")).settings.peers[1].partition("@")[0]
-    valley.agree({"type": "set_observers", "admission": "listed", "add": [south_id]}, voters)
     processes.start([valley.node("south")], ready_s=TIMEOUT_S)
     valley.catch_up("south", "town")
     south, north_gateway = valley.folder("south"), valley.node("north").settings().gateway_address
