@@ -28,8 +28,10 @@ from market.devices.links import (
     ReadBack,
     tls_context,
 )
+from market.devices.plausibility import NOISE_W
 from market.devices.record import DeviceRecord
 from market.devices.settings import EvccSettings
+from market.devices.solar_sensor import SolarSensor
 from wattloom.messages import Message, Text, figure
 from wattloom.timely import cause_of, direct_connection
 
@@ -59,7 +61,7 @@ NO_CONTROL: Final = Message("evcc cannot control the battery; choose a template 
 class EvccMeter(msgspec.Struct, frozen=True):
     """A meter in evcc's state. Power is positive for import and for discharge; capacity is in kWh."""
 
-    power: float
+    power: float | None = None
     soc: float | None = None
     capacity: float | None = None
     controllable: bool = False
@@ -68,8 +70,8 @@ class EvccMeter(msgspec.Struct, frozen=True):
 class EvccBattery(msgspec.Struct, frozen=True):
     """All batteries together; `soc` is in per cent."""
 
-    power: float = 0.0
-    soc: float = 0.0
+    power: float | None = None
+    soc: float | None = None
     devices: tuple[EvccMeter, ...] = ()
 
     @property
@@ -84,6 +86,7 @@ class EvccState(msgspec.Struct, frozen=True, rename="camel"):
     loadpoints: msgspec.Raw  # evcc requires it, so another server's JSON is not taken for an empty home
     grid: EvccMeter | None = None
     pv_power: float | None = None
+    pv: list[EvccMeter] | None = None
     battery: EvccBattery | list[EvccMeter] | None = None
     battery_mode_external: str = "unknown"
     interval: float = 30.0
@@ -99,16 +102,16 @@ class Evcc:
         if urlsplit(settings.url).scheme == "https":
             self._tls = tls_context(folder / settings.ca if settings.ca else None)
 
-    def state(self) -> tuple[EvccState, EvccMeter, EvccBattery]:
-        """Return evcc's state, its grid meter and its batteries."""
+    def state(self) -> tuple[EvccState, float, EvccBattery]:
+        """Return evcc's state, its grid power in W, and its batteries."""
         state = self.bare_state()
         if isinstance(state.battery, list):
             raise LinkDown("evcc at %(url)s reports its battery in an older form; update evcc", url=self._url)
-        if state.grid is None:
+        if state.grid is None or state.grid.power is None:
             raise LinkDown(
                 "evcc at %(url)s reports no grid power; give it a grid meter, or see its log", url=self._url
             )
-        return state, state.grid, state.battery or EvccBattery()
+        return state, state.grid.power, state.battery or EvccBattery()
 
     def bare_state(self) -> EvccState:
         """Return evcc's state, even if it lacks its meters."""
@@ -165,7 +168,9 @@ class EvccDevices:
         *,
         pace: float = 1.0,
         record: DeviceRecord | None = None,
+        sun: SolarSensor | None = None,
     ) -> None:
+        self._sun = sun or SolarSensor()
         self._api = api
         self._household = household
         self._pace = pace
@@ -192,8 +197,8 @@ class EvccDevices:
 
     def read(self, at_s: int) -> Telemetry:
         """Return evcc's readings, and repeat the mode in force."""
-        state, grid, batteries = self._api.state()
-        self._check_grid(grid.power, at_s)
+        state, grid_w, batteries = self._api.state()
+        self._check_grid(grid_w, at_s)
         self._cycle_s = min(max(state.interval, 1.0), 300.0)
         self._at_s, self._applied_mode = at_s, state.battery_mode
         if state.battery_mode_external != "unknown":
@@ -207,11 +212,17 @@ class EvccDevices:
         elif self._mode != "unknown" and at_s >= self._until_s:
             self.release()
         faults: dict[str, Text] = {}
-        notes, stored_wh = [], None
+        notes, unavailable, stored_wh = [], [], None
+        battery_w = 0.0 - batteries.power if batteries.devices and batteries.power is not None else None
+        if not self._is_sun_known(state.pv_power, (battery_w or 0.0) - grid_w):
+            unavailable.append("sun_w")
+            notes.append(Message("evcc reports no solar power, so your use is unknown; see its log"))
         if (battery := self._household().battery) is not None:
-            if batteries.devices and all(each.soc is not None for each in batteries.devices):
+            has_levels = batteries.devices and all(each.soc is not None for each in batteries.devices)
+            if has_levels and batteries.soc is not None:
                 stored_wh = 10 * batteries.soc * battery.capacity_kwh
             else:
+                unavailable.append("stored_wh")
                 notes.append(
                     Message("evcc reports no state of charge, so the battery is not steered; see its log")
                 )
@@ -220,11 +231,11 @@ class EvccDevices:
                 faults[BATTERY] = NO_CONTROL
         return Telemetry(
             at_s=at_s,
-            grid_w=grid.power,
+            grid_w=grid_w,
             sun_w=state.pv_power or 0.0,
-            battery_w=0.0 - batteries.power if batteries.devices else None,
+            battery_w=battery_w,
             stored_wh=stored_wh,
-            unavailable=("stored_wh",) if battery is not None and stored_wh is None else (),
+            unavailable=tuple(unavailable),
             by_hand=(BATTERY,) if is_taken_over else (),
             notes=tuple(notes),
             faults=faults,
@@ -256,6 +267,16 @@ class EvccDevices:
 
     def close(self) -> None:
         """End the link; it keeps no connection."""
+
+    def _is_sun_known(self, power_w: float | None, surplus_w: float) -> bool:
+        """Tell whether evcc's solar power, or zero in place of a missing one, can be believed."""
+        now_s = self._at_s / self._pace
+        # evcc reports zero for a meter that fails (core/site.go), but real sunshine fades first.
+        is_failed = power_w == 0 and (self._sun.was_shining or surplus_w >= NOISE_W)
+        if power_w is None or is_failed:
+            return self._sun.may_be_zero(surplus_w, now_s)
+        self._sun.note(power_w, now_s)
+        return True
 
     def _send(self, state: EvccState) -> bool:
         """Set the mode, unless it must wait for evcc's cycle; return False if evcc refuses it."""

@@ -35,7 +35,7 @@ from market.devices.links import (
 )
 from market.devices.obedience import Obedience, describe_power, describe_set_point
 from market.devices.other_batteries import OtherBatteries
-from market.devices.plausibility import Plausibility, too_old
+from market.devices.plausibility import Plausibility, frozen_powers, too_old
 from market.devices.record import DeviceRecord
 from wattloom.logs import log
 from wattloom.messages import Message, Text, join_messages, message_of
@@ -310,13 +310,14 @@ class Guard:
                 left_out += (device,)
             if self.traits[device].writes_per_day is not None:
                 budgeted += (device,)
-        notes = self._notes(now, left_out)
+        frozen = frozen_powers(now)
+        notes = (*self._notes(now, left_out), *frozen.values())
         # A link knows only what it has heard of, but the home's settings say that there is a battery.
         expected = ("battery_w", "stored_wh") if self.household.battery else ()
         silent = [each for each in expected if getattr(now, each) is None and each not in now.unavailable]
         return replace(
             now,
-            unavailable=(*now.unavailable, *silent),
+            unavailable=(*now.unavailable, *silent, *frozen),
             sun_w=max(now.sun_w, 0.0),
             notes=notes,
             left_out=left_out,

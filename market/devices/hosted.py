@@ -3,10 +3,13 @@
 from datetime import tzinfo
 from pathlib import Path
 
+from msgspec import UNSET
+
 from market.devices.broker import Broker
 from market.devices.guard import Guard
 from market.devices.mqtt import MqttDevices
 from market.devices.settings import BrokerSettings
+from market.devices.solar_sensor import SolarSensor
 from market.households.devices import DeviceState
 from market.households.household import Household
 
@@ -22,7 +25,9 @@ class MqttHouses:
         """Return a home's devices behind a safety guard; None if the home has nothing to steer."""
         if not home.is_flexible and not any(each.started_by for each in home.appliances or ()):
             return None
-        return Guard(MqttDevices(self._broker, home.home), home, zone=self._zone, car_wh=state.car_wh)
+        sun = SolarSensor(None if home.has_sun is UNSET else home.has_sun)
+        link = MqttDevices(self._broker, home.home, sun=sun)
+        return Guard(link, home, zone=self._zone, car_wh=state.car_wh)
 
     def check(self) -> None:
         """Raise `DeviceError` unless the broker is connected."""

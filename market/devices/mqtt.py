@@ -23,8 +23,7 @@ from market.devices.links import (
     check_clock,
     device_label,
 )
-from market.devices.plausibility import NOISE_W
-from market.devices.record import DeviceRecord
+from market.devices.solar_sensor import SolarSensor
 from market.households.appliances import OVER_MQTT, Appliance
 from market.households.household import Household
 from market.households.kinds import KINDS, DeviceName
@@ -42,9 +41,6 @@ may take a minute.
 
 FIRST_VALUES_S: Final = 70
 """How long a check waits for the first values, s. A bridge publishes each at least once a minute."""
-
-LONGEST_NIGHT_S: Final = 18 * 3600
-"""How long a silent inverter may count as asleep, s."""
 
 READ_BACK: Final = {
     BATTERY: ("battery_set_w", 250.0),
@@ -98,22 +94,14 @@ class _Received(msgspec.Struct, frozen=True, gc=False):
 class MqttDevices:
     """Listens to `PREFIX/HOME/telemetry`, and publishes to `PREFIX/HOME/set` and `PREFIX/HOME/start`.
 
-    `pace` is the agent's seconds per real second. If `has_sun` is None, the home has a solar sensor from its
-    first value on, and `record` keeps that through restarts.
+    `pace` is the agent's seconds per real second.
     """
 
     def __init__(
-        self,
-        broker: Broker,
-        home: str,
-        *,
-        pace: float = 1.0,
-        has_sun: bool | None = None,
-        record: DeviceRecord | None = None,
+        self, broker: Broker, home: str, *, pace: float = 1.0, sun: SolarSensor | None = None
     ) -> None:
         self._broker = broker
-        self._record = record
-        self._has_sun = True if has_sun is None and record and record.has_sun() else has_sun
+        self._sun = sun or SolarSensor()
         self._last_sun: _Received | None = None
         self._home = home
         self._pace = pace
@@ -133,7 +121,7 @@ class MqttDevices:
         needed = {"grid_w", *(field for kind in KINDS if kind.is_in(home) for field in kind.needed_readings)}
         if home.heat_pump is not None and home.heat_pump.cooling:
             needed.add("is_cooling")
-        if self._has_sun:
+        if self._sun.is_there:
             needed.add("sun_w")
         until = time.monotonic() + FIRST_VALUES_S
         while time.monotonic() < until and not stop.wait(0.1):
@@ -191,9 +179,10 @@ class MqttDevices:
                 for name in stale
             ]
         unavailable: list[str] = [name for name in ("battery_w", "stored_wh") if name in stale]
-        if self._has_sun is None and last_sun is not None:
-            self._note_sun()
-        if self._has_sun and "sun_w" not in states and not _may_be_night(last_sun, states, now_s):
+        if last_sun is not None:
+            self._sun.note(last_sun.value, last_sun.sent_s)
+        surplus_w = states.get("battery_w", 0.0) - states["grid_w"]
+        if "sun_w" not in states and not self._sun.may_be_zero(surplus_w, now_s):
             unavailable.append("sun_w")
             if "sun_w" not in stale:
                 mistakes.append(Message("sun_w has no value on %(topic)s", topic=self._topic))
@@ -251,11 +240,6 @@ class MqttDevices:
     def close(self) -> None:
         """Stop listening; the connection belongs to the caller."""
         self._broker.listen(self._home, None)
-
-    def _note_sun(self) -> None:
-        if self._record is not None:
-            self._record.note_sun()
-        self._has_sun = True
 
     def _silence(self) -> Message:
         if "grid_w" in self._values:
@@ -368,11 +352,3 @@ def _unknown_field(field: str) -> Message:
             alike=alike[0],
         )
     return Message("the field %(field)s is unknown", field=repr(field))
-
-
-def _may_be_night(last_sun: _Received | None, states: dict[str, Any], now_s: float) -> bool:
-    """Tell whether a silent inverter may be asleep: its power had faded, and the home has no surplus."""
-    if last_sun is None or now_s - last_sun.sent_s > LONGEST_NIGHT_S:
-        return False
-    surplus_w: float = states.get("battery_w", 0.0) - states["grid_w"]
-    return bool(last_sun.value < NOISE_W and surplus_w < NOISE_W)

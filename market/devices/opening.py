@@ -19,6 +19,7 @@ from market.devices.mqtt import MqttDevices
 from market.devices.record import DeviceRecord
 from market.devices.sensors import Figures, show_sensors
 from market.devices.settings import EVCC, HOME_ASSISTANT, MQTT, DevicesSettings, HomeAssistantSettings
+from market.devices.solar_sensor import SolarSensor
 from market.devices.statistics import SettledSlot, record_statistics
 
 if TYPE_CHECKING:
@@ -51,20 +52,20 @@ class HomeDevices(Guard):
         self.household = household
         link: Devices | None = None
         record = DeviceRecord(folder)
+        sun = SolarSensor(settings.has_sun, record)
         if settings.link == HOME_ASSISTANT and (named := settings.home_assistant) is not None:
             link = HomeAssistantDevices(
                 connect(named, folder), named, lambda: self.household, folder=folder, pace=pace
             )
         elif settings.link == EVCC and settings.evcc is not None:
-            link = EvccDevices(Evcc(settings.evcc, folder), lambda: self.household, pace=pace, record=record)
+            api = Evcc(settings.evcc, folder)
+            link = EvccDevices(api, lambda: self.household, pace=pace, record=record, sun=sun)
         elif settings.link != MQTT:
             link = _plug_in(settings, household, folder)
         self._broker = None
         if settings.mqtt is not None:
             self._broker = Broker(settings.mqtt, folder, home=household.home)
-            link = link or MqttDevices(
-                self._broker, household.home, pace=pace, has_sun=settings.has_sun, record=record
-            )
+            link = link or MqttDevices(self._broker, household.home, pace=pace, sun=sun)
         assert link is not None, "see `DevicesSettings`"  # noqa: S101 - for the type checker
         super().__init__(
             link,

@@ -36,8 +36,13 @@ READINGS: Final = 3
 OLD_S: Final = 600
 """Nothing is steered by a meter reading that is older than this, in real seconds."""
 
+FROZEN_S: Final = 1_800
+"""An older solar or battery power is unknown, in real seconds. Some sensors report only every 15 minutes."""
+
 _Range = tuple[Message, str, float, float, str]
 """A reading's label, its field in `Telemetry`, its lowest and highest value, and its unit."""
+
+SUN_LABEL: Final = Message("solar power")
 
 _device_powers_w: Final = attrgetter(*(each.power_field for each in KINDS))
 
@@ -150,6 +155,26 @@ def too_old(now: Telemetry) -> Text:
     return ""
 
 
+def frozen_powers(now: Telemetry) -> dict[str, Message]:
+    """Return a sentence by the field of each power that the home's use rests on, and that is too old.
+
+    Some sensors report only changes. So an old power of about zero counts, unless a surplus contradicts it.
+    """
+    frozen = {}
+    for field, label in (("sun_w", SUN_LABEL), ("battery_w", BATTERY.power_label)):
+        if now.ages_s.get(field, 0.0) <= FROZEN_S:
+            continue
+        use_w = now.grid_w + now.sun_w - (now.battery_w or 0.0) - (now.other_batteries_w or 0.0)
+        if abs(getattr(now, field) or 0.0) >= NOISE_W or use_w < -NOISE_W:
+            frozen[field] = Message(
+                "%(reading)s has not been reported for over %(minutes)s minutes, so your use is unknown; "
+                "check its sensor",
+                reading=label,
+                minutes=FROZEN_S // 60,
+            )
+    return frozen
+
+
 def _is_complete(now: Telemetry, household: Household) -> bool:
     # A meter without devices, such as a transformer's, may measure solar power that is not reported.
     return household.is_flexible and (household.battery is None or now.battery_w is not None)
@@ -162,7 +187,7 @@ def _ranges(household: Household) -> tuple[_Range, ...]:
     stored_wh = 1_100 * battery.capacity_kwh if battery else MAX_STORED_WH
     return (
         (Message("grid power"), "grid_w", -most_w, most_w, "W"),
-        (Message("solar power"), "sun_w", -NOISE_W, most_w, "W"),
+        (SUN_LABEL, "sun_w", -NOISE_W, most_w, "W"),
         (BATTERY.power_label, "battery_w", -battery_w, battery_w, "W"),
         (Message("the other batteries' power"), "other_batteries_w", -most_w, most_w, "W"),
         (Message("the battery's level"), "stored_wh", 0.0, stored_wh, "Wh"),

@@ -31,7 +31,7 @@ class _Remembered(msgspec.Struct):
     checked, writes : by device, the set-up that has passed the check, and the remaining write budget with its
         time
     evcc_modes : the modes set by the agent that evcc may still have
-    has_sun : solar power has once come by MQTT
+    has_sun : solar power has once been reported, for settings that do not say whether there is a sensor
     """
 
     checked: dict[str, str] = {}
@@ -97,7 +97,7 @@ class DeviceRecord:
         self._save()
 
     def has_sun(self) -> bool:
-        """Tell whether this or an earlier agent has received solar power by MQTT."""
+        """Tell whether this or an earlier agent has received solar power."""
         return self._known.has_sun
 
     def note_sun(self) -> None:

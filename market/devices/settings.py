@@ -322,7 +322,7 @@ class DevicesSettings(_Table, frozen=True, kw_only=True):
     ------
     link : `"home-assistant"`, `"evcc"`, `"mqtt"`, or the name of a plug-in
     timeout_s : the longest time for which a set point stays in force
-    has_sun : with MQTT, whether the home has a sensor for `sun_w`. By default, it has one from the first
+    has_sun : with MQTT and evcc, whether the home has a solar sensor. If not set, it has one from the first
         value on. While that sensor gives no value by day, the home's use is unknown
     options : a plug-in's own settings
     """

@@ -31,12 +31,14 @@ def battery_of(values: Mapping[str, object]) -> HomeBattery:
     return battery
 
 
-def linked_to_evcc(settings: HomeSettings, link: EvccSettings, battery: HomeBattery | None) -> HomeSettings:
+def linked_to_evcc(
+    settings: HomeSettings, link: EvccSettings, battery: HomeBattery | None, *, has_sun: bool
+) -> HomeSettings:
     """Return settings in which evcc is the link to the devices. Car and heat pump are left to evcc."""
     before = settings.devices or DevicesSettings(link=EVCC, evcc=link)
     return replace(
         without(settings, LOADS),
         tick_s=min(settings.tick_s, EVCC_TICK_S),
         battery=battery,
-        devices=replace(before, link=EVCC, evcc=link, home_assistant=None),
+        devices=replace(before, link=EVCC, evcc=link, home_assistant=None, has_sun=has_sun),
     )

@@ -108,6 +108,8 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         the fixed price of release 0.4.0, so that an upgrade changes no bill
     learns_house : its plans use a model learned from its readings; left out of JSON if unset
     agent_answers : its agent may answer neighbours' requests with offers; left out of JSON if unset
+    has_sun : whether a hosted home's devices include a solar sensor. If unset, it is left out of JSON, and
+        the first solar power sets it
     own_agent : public key of its agent, hexadecimal, if that runs at home; the utility then knows no devices
     """
 
@@ -137,6 +139,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     resident_since: date | UnsetType = UNSET
     outside_from: date | UnsetType = UNSET
     inherited_tariffs: TariffChoices | UnsetType = UNSET
+    has_sun: bool | UnsetType = UNSET
 
     @property
     def export_limit_w(self) -> float:

@@ -2,9 +2,14 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import date
 from functools import partial
 from typing import Final, NoReturn, Protocol, runtime_checkable
+
+from msgspec import UNSET
+from msgspec.structs import replace
+from sqlalchemy.exc import DBAPIError
 
 from chaincode.transactive.grid_records import DayLimits
 from market.agents import batch
@@ -41,6 +46,9 @@ LIMITS_WITHIN_S: Final = 5
 
 QUICK_PLANS_S: Final = 1.0
 """A tick pauses at most this long between reading and steering, s, so that it can use quick plans at once."""
+
+SAVES_PER_TICK: Final = 50
+"""Most homes whose new solar sensor one tick stores, so that the first ticks of a large market stay short."""
 
 TICKING: Final = Task(
     Part.MARKET,
@@ -282,6 +290,8 @@ class Hosting:
             else:
                 await self._read_and_steer(agents, int(self._clock.seconds()))
             await self._beside.in_tick(self._check_steering, agents)
+            if found := _with_new_solar_sensor(agents):
+                await self._beside.in_tick(self._save_solar_sensors, found[:SAVES_PER_TICK])
         finally:
             if _linked(agents):
                 self.ticks.note_tick()
@@ -306,6 +316,15 @@ class Hosting:
             except DeviceError as error:
                 link_fault = message_of(error)
         self._tasks.report(self.steering.judge(_linked(agents), link_fault, int(self._clock.seconds())))
+
+    def _save_solar_sensors(self, agents: Sequence[Agent]) -> None:
+        """Store in the homes' settings that they have a solar sensor, so that a restart expects its value."""
+        with suppress(DBAPIError):  # the records have a check of their own
+            for agent in agents:
+                name = agent.household.home
+                self._store.change_household(name, has_sun=True)
+                # The link knows the sensor already, and opening it again would release the devices.
+                agent.household = self._linked_as[name] = replace(agent.household, has_sun=True)
 
     def _read(self, agents: Sequence[Agent], now_s: int) -> list[Agent]:
         """Take up changed settings, read the devices and start appliances; return the linked agents."""
@@ -443,6 +462,12 @@ def _lacks_plan(agent: Agent, start_s: int) -> bool:
     if plan is None or plan.from_s < start_s:
         return True
     return not (plan.net_wh or plan.faults) and not agent.has_only_meter
+
+
+def _with_new_solar_sensor(agents: Sequence[Agent]) -> list[Agent]:
+    """Return the agents that read solar power, although their home's settings say nothing of a sensor."""
+    undecided = (agent for agent in agents if agent.household.has_sun is UNSET)
+    return [agent for agent in undecided if agent.telemetry is not None and agent.telemetry.sun_w > 0]
 
 
 def _linked(agents: Sequence[Agent]) -> list[Agent]:

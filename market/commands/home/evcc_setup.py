@@ -34,14 +34,14 @@ def with_evcc(
         link = EvccSettings(url=url, ca=given.get("ca", ""))
     except WrongField as wrong:
         raise HomeError(f"--evcc: {wrong.what}") from wrong
-    *_, found = Evcc(link, folder).state()
+    state, _, found = Evcc(link, folder).state()
     battery = _battery(found, settings.battery, given, may_ask=may_ask) if found.is_controllable else None
     if battery is None:
         warn(f"{NO_CONTROL if found.devices else 'evcc has no battery'}. Until then nothing is steered")
     for kind in LOADS:
         if kind.is_in(settings):
             warn(f"the {kind.label} is left to evcc, so the agent neither plans nor steers it")
-    return linked_to_evcc(settings, link, battery)
+    return linked_to_evcc(settings, link, battery, has_sun=bool(state.pv))
 
 
 def _battery(

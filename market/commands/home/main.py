@@ -501,7 +501,9 @@ def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
     if settings.devices is None:
         so = "there is nothing to plan" if settings.is_alone else "bills go by the meter"
         typer.echo(f"no devices are linked, so {so}; to link some, add --home-assistant URL")
-        typer.echo("  or --evcc URL")
+        typer.echo(
+            "  or --evcc URL; for MQTT, add the tables [battery], [devices] and [devices.mqtt] to that file"
+        )
     elif (entities := settings.devices.home_assistant) is not None:
         package = release_package(entities, home.path)
         files.replace(home.path / PACKAGE, package.encode(), mode=files.PUBLIC)

@@ -35,6 +35,7 @@ from market.devices.links import (
 )
 from market.devices.plausibility import NOISE_W
 from market.devices.settings import HomeAssistantSettings
+from market.devices.solar_sensor import SolarSensor
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, Text
 
@@ -92,6 +93,7 @@ class HomeAssistantDevices:
             for device in SET_POINT_OF
             if getattr(settings, device) is not None
         }
+        self._sun = SolarSensor(is_there=True)
         self._at_s = 0
         self._degrees = ""
         self._is_cooling = False
@@ -257,12 +259,20 @@ class HomeAssistantDevices:
             return 0.0
         absent = list(self._absent)
         sun_w = self._measure("sun_w", WATTS, self._settings.sun)
-        if sun_w is None and rest_w > -NOISE_W:
-            sky = self._api.find("sun.sun")
-            if sky is None or (number(sky, "elevation") or 0.0) < DAYLIGHT_DEGREES:
-                self._absent = absent
-                return 0.0
-        return sun_w
+        now_s = self._at_s / self._pace
+        if sun_w is not None:
+            self._sun.note(sun_w, now_s)
+            return sun_w
+        sky = self._api.find("sun.sun")
+        elevation = None if sky is None else number(sky, "elevation")
+        if elevation is None:
+            is_asleep = self._sun.may_be_zero(-rest_w, now_s)
+        else:
+            is_asleep = elevation < DAYLIGHT_DEGREES and rest_w > -NOISE_W
+        if not is_asleep:
+            return None
+        self._absent = absent
+        return 0.0
 
     def _ages_s(self) -> dict[str, float]:
         """Return each reading's age, if known. Of two sensors the newer counts, as one may stay at zero."""

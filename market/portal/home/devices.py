@@ -30,7 +30,7 @@ bp = Blueprint("devices", __name__)
 
 USUAL_BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
 
-CHOICES: Final = ("boldness", "learns_house")
+CHOICES: Final = ("boldness", "learns_house", "has_sun")
 """The settings that can be changed, but not removed."""
 
 
@@ -52,6 +52,8 @@ class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
     asks_balance : whether the market also waits for the family's answer to that offer
     has_declined_balance : whether the family has refused the offer, or has withdrawn its consent
     balance_worth : for the whole community; None while too little is known
+    reads_devices : whether the utility reads this home's devices
+    has_sun : whether they include a solar sensor; None until the family says so or solar power comes
     """
 
     battery: HomeBattery | None
@@ -68,6 +70,8 @@ class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
     balance_worth: BalanceWorth | None = None
     cooling: Cooling | None = None
     house: HouseCard | None = None
+    reads_devices: bool = False
+    has_sun: bool | None = None
 
 
 @bp.get("/home/devices", endpoint="show")
@@ -193,12 +197,19 @@ def _boldness(_: Household) -> Boldness:
         raise FormError(gettext("Choose how boldly your agent trades.")) from None
 
 
+def _has_sun(_: Household) -> bool:
+    if (answer := request.form.get("has_sun")) not in {"yes", "no"}:
+        raise FormError(gettext("Choose whether your devices report solar power."))
+    return answer == "yes"
+
+
 READERS: Final[dict[str, Callable[[Household], object]]] = {
     "battery": _battery,
     "car": _car,
     "heat_pump": _heat_pump,
     "cooling": _cooling,
     "boldness": _boldness,
+    "has_sun": _has_sun,
     "learns_house": lambda _: read_learning() or msgspec.UNSET,
 }
 """The household fields that can be changed here, each with the function that reads its form."""
@@ -246,4 +257,6 @@ def _devices() -> DevicesPage:
         has_declined_balance=household.has_declined(Purpose.BALANCE),
         balance_worth=portal.records.balance_worth(int(portal.now_s())),
         house=house_card(household, portal.records),
+        reads_devices=household.is_hosted and household.is_flexible and portal.town.settings.mqtt is not None,
+        has_sun=None if household.has_sun is msgspec.UNSET else household.has_sun,
     )

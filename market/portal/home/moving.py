@@ -123,7 +123,7 @@ def mandate_for(portal: Portal, household: Household, found: custody.Custody, ow
 def record_move(portal: Portal, home: str, own_agent: str, model: HomeEquipment) -> Household:
     """Record where a home's agent runs, and replace its device model with `model`."""
     household = portal.records.change_household(
-        home, own_agent=own_agent, car_wish=None, learns_house=msgspec.UNSET, **asdict(model)
+        home, own_agent=own_agent, car_wish=None, learns_house=UNSET, has_sun=UNSET, **asdict(model)
     )
     if own_agent:
         household = portal.records.change_household(home, appliances=UNSET)

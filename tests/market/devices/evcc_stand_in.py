@@ -51,6 +51,7 @@ class EvccSite:
         self.published = {
             "grid": {"name": "grid1", "power": self.home_w - self.pv_w - self.battery_w},
             "pvPower": self.pv_w,
+            "pv": [{"name": "pv1", "power": self.pv_w}],
             "homePower": self.home_w,
             "battery": {"power": self.battery_w, "capacity": 10, "soc": self.soc, "devices": [device]},
         }

@@ -209,3 +209,59 @@ def test_set_up_takes_the_capacity_from_evcc_and_writes_settings_that_read_back(
 def test_set_up_guesses_nothing(site, tmp_path, path, given, sentence):
     with pytest.raises(HomeError, match=sentence):
         with_evcc(PAIRED, tmp_path, site.url + path, given, may_ask=False)
+
+
+def test_the_set_up_writes_whether_evcc_has_a_solar_meter(site, tmp_path):
+    given = {"battery.power_kw": "4"}
+    assert with_evcc(PAIRED, tmp_path, site.url, given, may_ask=False).devices.has_sun is True
+    site.published["pv"] = []
+    assert with_evcc(PAIRED, tmp_path, site.url, given, may_ask=False).devices.has_sun is False
+
+
+def lose(table, key, how):
+    if how == "absent":
+        del table[key]
+    else:
+        table[key] = {"null": None, "zero": 0}[how]
+
+
+@pytest.mark.parametrize(
+    ("how", "is_restarted"),
+    [("absent", False), ("absent", True), ("null", False), ("null", True), ("zero", False)],
+)
+def test_a_solar_power_that_ends_in_full_sunshine_is_unknown(site, start_agent, how, is_restarted):
+    site.home_w, site.pv_w = 2_000, 1_400
+    site.wait(30)
+    devices = start_agent()
+    assert devices.read(START_S).load_w == 2_000
+    lose(site.published, "pvPower", how)
+    seen = (start_agent() if is_restarted else devices).read(START_S + 30)
+    assert seen.unavailable == ("sun_w",)
+    assert as_english(seen.notes) == ("evcc reports no solar power, so your use is unknown; see its log",)
+
+
+@pytest.mark.parametrize("how", ["absent", "null", "zero"])
+def test_a_solar_power_that_has_faded_is_zero_until_the_home_has_a_surplus(site, devices, how):
+    site.pv_w = 40
+    site.wait(30)
+    devices.read(START_S)
+    lose(site.published, "pvPower", how)
+    assert devices.read(START_S + 30).is_load_known
+    site.published["grid"]["power"] = -2_000
+    assert not devices.read(START_S + 60).is_load_known
+
+
+@pytest.mark.parametrize("how", ["absent", "null"])
+@pytest.mark.parametrize(("key", "field"), [("power", "battery_w"), ("soc", "stored_wh")])
+def test_a_battery_value_that_evcc_lacks_is_unknown(site, devices, how, key, field):
+    lose(site.published["battery"], key, how)
+    seen = devices.read(START_S)
+    assert seen.unavailable == (field,)
+    assert getattr(seen, field) is None
+
+
+@pytest.mark.parametrize("how", ["absent", "null"])
+def test_nothing_is_read_without_evccs_grid_power(site, devices, how):
+    lose(site.published["grid"], "power", how)
+    with pytest.raises(LinkDown, match="reports no grid power"):
+        devices.read(START_S)

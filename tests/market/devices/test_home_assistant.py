@@ -151,6 +151,71 @@ def test_a_sleeping_inverter_is_a_fault_only_while_the_sun_is_high(rig, opened):
         assert seen.unavailable == (("sun_w",) if notes else ())
 
 
+SENSORS = {
+    "grid_w": ((), "grid", 600, "W"),
+    "sun_w": ((), "sun", 1_400, "W"),
+    "outdoor_c": ((), "outdoor", 5, "°C"),
+    "battery_w": (("battery",), "power", -500, "W"),
+    "stored_wh": (("battery",), "level", 50, "%"),
+    "car_w": (("car",), "power", 0, "W"),
+    "heat_pump_w": (("heat_pump",), "power", 400, "W"),
+    "indoor_c": (("heat_pump",), "indoor", 21, "°C"),
+}
+"""For each reading: its table and key in the settings, and a value with its unit."""
+
+
+def with_own_sensor(rig, opened, field, entity_id, value=None):
+    """Open the devices by day, with one reading from another entity. Without a value, it does not exist."""
+    tables, key, _, unit = SENSORS[field]
+    api = rig.home_assistant.api
+    api.put_state("sun.sun", "above_horizon", {"elevation": 30})
+    if value is not None:
+        api.put_state(entity_id, str(value), {"unit_of_measurement": unit})
+    return opened(lambda table: (table[tables[0]] if tables else table).update({key: entity_id}))
+
+
+@pytest.mark.parametrize("field", SENSORS)
+def test_nothing_is_read_while_a_sensor_of_the_settings_does_not_exist(rig, opened, field):
+    with pytest.raises(DeviceError, match=r"sensor\.absent"):
+        with_own_sensor(rig, opened, field, "sensor.absent").read(EVENING_S)
+
+
+@pytest.mark.parametrize("value", ["unavailable", "unknown"])
+@pytest.mark.parametrize("field", SENSORS)
+def test_a_sensor_without_a_value_is_unknown_from_the_first_reading(rig, opened, field, value):
+    devices = with_own_sensor(rig, opened, field, "sensor.silent", value)
+    if field == "grid_w":
+        with pytest.raises(DeviceError, match=r"sensor\.silent is unavailable"):
+            devices.read(EVENING_S)
+        return
+    seen = devices.read(EVENING_S)
+    assert "sensor.silent is unavailable in Home Assistant" in as_english(seen.notes)
+    assert field in seen.unavailable or getattr(seen, field) is None
+    assert seen.is_load_known == (field not in ("sun_w", "battery_w"))
+
+
+@pytest.mark.parametrize("field", ["sun_w", "battery_w"])
+def test_a_power_that_is_no_longer_reported_is_unknown(rig, opened, monkeypatch, field):
+    devices = with_own_sensor(rig, opened, field, "sensor.frozen", SENSORS[field][2])
+    assert devices.read(EVENING_S).is_load_known
+    monkeypatch.setattr("market.devices.plausibility.FROZEN_S", 0.1)
+    time.sleep(0.2)
+    seen = devices.read(EVENING_S)
+    assert field in seen.unavailable
+    assert "has not been reported" in str(as_english(seen.notes))
+
+
+def test_without_the_suns_elevation_only_a_faded_solar_power_counts_as_zero(rig, opened):
+    api, watts = rig.home_assistant.api, {"unit_of_measurement": "W"}
+    devices = with_own_sensor(rig, opened, "sun_w", "sensor.inverter", 0)
+    api.put_state("sun.sun", "unavailable", {})
+    for last_w, is_known in (("1400", False), ("20", True)):
+        api.put_state("sensor.inverter", last_w, watts)
+        devices.read(EVENING_S)
+        api.put_state("sensor.inverter", "unavailable", watts)
+        assert devices.read(EVENING_S).is_load_known == is_known
+
+
 def test_a_further_battery_is_read_with_its_sign(rig, opened):
     def with_other_battery(table):
         table["other_batteries"] = [{"power": table["sun"], "power_positive": "discharging"}]

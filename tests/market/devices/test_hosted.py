@@ -55,11 +55,13 @@ def test_a_hosted_battery_is_held_and_released_and_a_hosted_dryer_is_started_onc
 
         def is_held():
             assert service.poll() is None, (tmp_path / "log").read_text()
-            bridge.publish({"grid_w": 0, "battery_w": -800, "stored_wh": 5_000})
+            bridge.publish({"grid_w": 0, "sun_w": 40, "battery_w": -800, "stored_wh": 5_000})
             return ("wattloom/anna/set", RELEASE | {"battery_w": 0, "valid_s": 180}) in bridge.heard
 
         eventually(is_held)
         eventually(lambda: START in bridge.heard)
+        with closing(Town(folder).records()) as records:
+            eventually(lambda: records.household("anna").has_sun is True)
         service.terminate()
         assert service.wait() == 0
         eventually(lambda: [each for each in bridge.heard if "anna" in each[0]][-1][1] == RELEASE)

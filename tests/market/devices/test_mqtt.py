@@ -25,6 +25,7 @@ from market.devices.mqtt import MqttDevices
 from market.devices.opening import open_devices
 from market.devices.record import DeviceRecord
 from market.devices.settings import BrokerSettings, DevicesSettings
+from market.devices.solar_sensor import SolarSensor
 from market.home_app import checking
 from market.home_app.folder import HomeFolder
 from market.households.household import HomeBattery, Household
@@ -201,10 +202,10 @@ def test_a_solar_power_of_null_is_unknown_except_for_one_night(monkeypatch, last
     [(None, True, False), (None, False, True), (True, False, False), (False, True, True)],
 )
 def test_a_restart_does_not_forget_the_solar_sensor(monkeypatch, tmp_path, has_sun, had_values, is_known):
-    link, publish, _ = listening(monkeypatch, record=DeviceRecord(tmp_path))
+    link, publish, _ = listening(monkeypatch, sun=SolarSensor(None, DeviceRecord(tmp_path)))
     publish(grid_w=600, sun_w=1_400 if had_values else None)
     assert link.read(0).is_load_known
-    link, publish, _ = listening(monkeypatch, record=DeviceRecord(tmp_path), has_sun=has_sun)
+    link, publish, _ = listening(monkeypatch, sun=SolarSensor(has_sun, DeviceRecord(tmp_path)))
     publish(grid_w=600)
     assert link.read(0).is_load_known == is_known
 

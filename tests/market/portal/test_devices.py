@@ -1,7 +1,9 @@
 import pytest
+from msgspec.structs import replace
 
 from market.agents.plan.reasons import Action
 from market.agents.store import Plan
+from market.devices.settings import BrokerSettings
 from market.households.cooling import Cooling
 from market.households.devices import HeatPump
 from market.households.household import HomeBattery, Household
@@ -99,3 +101,15 @@ def test_the_tariff_is_shown_by_time_of_day(browser):
     prices = browser.get("/home/devices.json").json["prices"]
     told = [((each["until_s"] - each["from_s"]) // 3600, each["utility_nano_per_wh"]) for each in prices]
     assert told == [(16, 200_000), (5, 350_000), (3, 200_000)]
+
+
+def test_a_family_says_whether_its_devices_have_a_solar_sensor(browser, portal, monkeypatch):
+    browser.post("/home/devices/battery", data=FORMS["battery"])
+    assert "Solar sensor" not in browser.get("/home/devices").text
+    settings = replace(portal.town.settings, mqtt=BrokerSettings(host="127.0.0.1"))
+    monkeypatch.setattr(portal.town, "settings", settings)
+    assert browser.post("/home/devices/has_sun", data={"remove": "1"}).status_code == 422
+    for answer in ("yes", "no"):
+        page = browser.post("/home/devices/has_sun", data={"has_sun": answer}, follow_redirects=True)
+        assert f'name="has_sun" value="{answer}" checked' in page.text
+        assert portal.records.household("bare").has_sun is (answer == "yes")

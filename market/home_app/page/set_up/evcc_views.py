@@ -45,7 +45,7 @@ def link() -> ResponseReturnValue:
     url = given.get("url", "")
     try:
         settings = EvccSettings(url=(url if "://" in url else f"http://{url}").rstrip("/"))
-        *_, found = Evcc(settings, home.folder.path).state()
+        state, _, found = Evcc(settings, home.folder.path).state()
     except (WrongField, DeviceError) as error:
         problem = gettext(
             "evcc does not answer at this address as expected. Check the address, and try again."
@@ -69,6 +69,6 @@ def link() -> ResponseReturnValue:
         return page(
             gettext("These answers do not fit together."), with_label(wrong), template=TEMPLATE, fields=fields
         ), 422
-    home.put_linked(evcc.linked_to_evcc(draft, settings, battery))
+    home.put_linked(evcc.linked_to_evcc(draft, settings, battery, has_sun=bool(state.pv)))
     home.take_over()
     return onward()
