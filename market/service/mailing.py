@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from sqlalchemy.exc import DBAPIError
@@ -21,9 +22,12 @@ from network.client import ClientError
 from wattloom.health import Check, CheckDefinition, Part, State
 from wattloom.logs import log
 from wattloom.messages import Message, Remedy, message_of, prefixed
-from wattloom.supervision import Supervisor, Task
+from wattloom.supervision import Supervisor, Task, running
 
 LOOK_S: Final = 300
+
+SIMULATED_LOOK_S: Final = 10
+"""Interval at which a simulation sends its e-mails, in real seconds. Its days pass in moments."""
 
 SET_UP_LOOK_S: Final = 10
 """Interval at which a service without automatic e-mail looks whether it has been set up, s."""
@@ -57,21 +61,35 @@ CHANGES: Final = Task(
 )
 
 
+def _notify(market: Market) -> None:
+    """Log edits of files, and send the notices of changes."""
+    with suppress(DBAPIError):  # the records have a check of their own
+        follow_files(market.town, market.records)
+        send_notices(market.town, market.records, now_s=int(time.time()))
+
+
 async def keep_logging(market: Market, tasks: Supervisor) -> None:
     """Log edits of files, send the notices of changes, and record the log's head, until cancelled."""
     recorder = HeadRecorder(market.records, market.settings.organisation)
-
-    def look() -> None:
-        with suppress(DBAPIError):  # the records have a check of their own
-            follow_files(market.town, market.records)
-            send_notices(market.town, market.records, now_s=int(time.time()))
 
     async def record() -> None:
         with suppress(DBAPIError, ClientError):  # the records and the ledger have checks of their own
             await recorder.record_if_due(market.member("registrar"), int(market.clock.seconds()))
 
+    async def look() -> None:
+        await asyncio.gather(asyncio.to_thread(_notify, market), record())
+
     await asyncio.sleep(CHANGES_S)  # a start has more urgent work
-    await tasks.repeat(CHANGES, lambda: asyncio.gather(asyncio.to_thread(look), record()), every_s=CHANGES_S)
+    await tasks.repeat(CHANGES, look, every_s=CHANGES_S)
+
+
+async def keep_mailing_in_simulation(market: Market) -> None:
+    """Send the documents and notices of a demo or practice market, once it has a mail server."""
+    while market.town.mail is None:
+        await asyncio.sleep(SET_UP_LOOK_S)
+    async with running(keep_mailing(market, market.tasks, every_s=SIMULATED_LOOK_S)):
+        notify = partial(asyncio.to_thread, _notify, market)
+        await market.tasks.repeat(CHANGES, notify, every_s=SIMULATED_LOOK_S)
 
 
 def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
@@ -90,8 +108,8 @@ def judge_mailings(mailings: Sequence[Mailing], *, now_s: int) -> Check:
     return UNSENT.warning(prefixed(some_of([each.document for each in failed]), message_of(reason)))
 
 
-async def keep_mailing(market: Market, tasks: Supervisor) -> None:
-    """Send pending e-mails every `LOOK_S` until cancelled, once automatic sending is turned on."""
+async def keep_mailing(market: Market, tasks: Supervisor, *, every_s: float | None = None) -> None:
+    """Send pending e-mails until cancelled, once automatic sending is on; by default every `LOOK_S`."""
     stop = threading.Event()
     while (mail := market.town.mail) is None or mail.invoices_from is None:
         await asyncio.sleep(SET_UP_LOOK_S)
@@ -117,6 +135,6 @@ async def keep_mailing(market: Market, tasks: Supervisor) -> None:
         tasks.report(await asyncio.to_thread(send))
 
     try:
-        await tasks.repeat(MAILING, look, every_s=LOOK_S)
+        await tasks.repeat(MAILING, look, every_s=every_s or LOOK_S)
     finally:
         stop.set()  # the process waits for the thread, which ends after the message in hand

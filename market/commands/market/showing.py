@@ -29,6 +29,7 @@ from market.portal.people.accounts import Accounts
 from market.portal.tour.page import DemoState, Phase
 from market.portal.tour.steps import CooledDay
 from market.service.duties.registration import gather
+from market.service.mailing import keep_mailing_in_simulation
 from market.service.market import Market
 from market.service.private_trading import desk_of
 from market.simulation.replay.clerk import book_first_payment
@@ -119,6 +120,7 @@ async def _begin_present(run: DemoRun) -> Notes:
     for market in markets:
         # A resumed market has done no duty yet that lists its homes.
         await gather(market, market.day(int(market.clock.seconds())))
+        await stack.enter_async_context(running(keep_mailing_in_simulation(market)))
     if state.has_story:
         for market in markets:
             await _book_payment(market, run.from_s)

@@ -25,6 +25,7 @@ from market.portal.office.importing import column_name
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import require_password
 from market.storage.mail import MailError
+from market.storage.records.change_log import ChangeSubject, LoggedChange
 from wattloom.logs import log
 
 bp = Blueprint("details", __name__)
@@ -170,8 +171,17 @@ def _change(cells: dict[str, str], *, apply: bool = True) -> ImportResult:
 def _email_codes() -> URLSafeTimedSerializer:
     """Return the signer of links. They end when the address changes, and with the account's sessions."""
     account = the_account()
-    salt = msgspec.json.encode([SALT, account.home, account.name, account.sessions, _details().email])
+    # The address alone would not do, because it may be changed back.
+    with the_portal().records.change_log() as changes:
+        entries = changes.entries(home=account.home)
+    changed = [entry.number for entry in entries if _changes_email(entry)]
+    state = [account.home, account.name, account.sessions, _details().email, changed[:1]]
+    salt = msgspec.json.encode([SALT, *state])
     return URLSafeTimedSerializer(current_app.config["SECRET_KEY"], salt=salt)
+
+
+def _changes_email(entry: LoggedChange) -> bool:
+    return entry.subject is ChangeSubject.CUSTOMER and any(each.column == "email" for each in entry.fields)
 
 
 def _email_of(code: str) -> str:

@@ -11,6 +11,24 @@ addEventListener("submit", (event) => {
   sent = { form, content, until: performance.now() + REPEAT_MS };
 });
 
+// A browser leaves a page as it is after a download. If the download changes something, show the new state too.
+addEventListener("submit", async (event) => {
+  const name = event.submitter?.dataset.saves;
+  if (!name || event.defaultPrevented) return;
+  event.preventDefault();
+  const body = new URLSearchParams(new FormData(event.target, event.submitter));
+  let answer = await fetch(event.target.action, { method: "POST", body });
+  if (answer.headers.get("Content-Disposition")?.startsWith("attachment")) {
+    const link = document.createElement("a");
+    link.href = URL.createObjectURL(await answer.blob());
+    link.download = name;
+    link.click();
+    answer = await fetch(location.href);
+  }
+  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  document.querySelector("main").replaceChildren(...(page.querySelector("main") ?? page.body).childNodes);
+});
+
 const pathOf = (action) => decodeURI(new URL(action ?? "", location.href).pathname);
 const visibleFields = (form) => [...form.querySelectorAll("input[name]:not([type=hidden], [hidden]), select[name], textarea[name]")];
 

@@ -157,6 +157,7 @@ class Demo:
     address : where the portal listens
     opens_s : the portal's time until the market has done its first duty
     other_url : the second utility's portal, if there is one
+    changed_sign_ins : the accounts with which the tour has last failed to sign in
     """
 
     state: DemoState
@@ -164,6 +165,7 @@ class Demo:
     sign_ins: list[DemoSignIn]
     opens_s: int = 0
     other_url: str = ""
+    changed_sign_ins: set[str] = field(default_factory=set)
 
     def attach(self, app: Flask) -> None:
         """Add the start page to a portal's application, and the banner to its other pages."""
@@ -226,14 +228,14 @@ def tour() -> PageResponse[TourPage]:
         replayed_percent=state.percent,
         now_s=now_s,
         speed=state.speed,
-        sign_ins=demo.sign_ins if is_local else [],
+        sign_ins=[each for each in demo.sign_ins if is_local and each.name not in demo.changed_sign_ins],
         other_portal=other_portal,
         steps=_steps(),
         neighbourhood=neighbourhood_of(state.portals, _accounts_by_party() if is_local else {}, at_s=now_s),
         ledger=_blocks(state),
         open_paths=[path for path in _stops() if state.is_open(path)],
     )
-    return show("tour.html", figures)
+    return show("tour.html", figures, changed_sign_ins=sorted(demo.changed_sign_ins) if is_local else [])
 
 
 class Banner(NamedTuple):
@@ -390,8 +392,10 @@ def _sign_in_for(stop: TourLink) -> bool:
         if known.role is stop.role and known.is_neighbour == stop.is_neighbour:
             account = the_portal().accounts.sign_in(known.name, known.password)
             if account is not None and not account.needs_code:
+                _the_demo().changed_sign_ins.discard(known.name)
                 start_session(account)
                 return True
+            _the_demo().changed_sign_ins.add(known.name)
     return False
 
 

@@ -60,7 +60,10 @@ def place() -> ResponseReturnValue:
         return order_forms.ask_to_confirm("order.html", call, draft)
     placed = order_forms.send_confirmed(call, Order)
     portal.accounts.orders.add(household.home, draft.slot_start_s, placed)
-    return redirect(url_for("trades.show", done="placed"), code=303)
+    # A confirmation that is sent again gets the ledger's first answer, whatever has happened since.
+    known = portal.accounts.orders.since(household.home, draft.slot_start_s)
+    is_withdrawn = any(each.order_id == placed.order_id and each.is_withdrawn for each in known)
+    return redirect(url_for("trades.show", done="withdrawn" if is_withdrawn else "placed"), code=303)
 
 
 @bp.post("/market/orders/withdraw")

@@ -115,8 +115,20 @@ def offer() -> ResponseReturnValue:
     call = signing.ContractCall("auction:place_offer", terms)
     if "confirmed" not in request.form:
         return order_forms.ask_to_confirm("request_offer.html", call, draft)
-    order_forms.send_confirmed(call, Offer)
-    return redirect(url_for("trades.show", done="answered"), code=303)
+    placed = order_forms.send_confirmed(call, Offer)
+    # A confirmation that is sent again gets the ledger's first answer, whatever has happened since.
+    is_withdrawn = _is_withdrawn(OfferRef(**msgspec.structs.asdict(ref), offer_id=placed.offer_id))
+    return redirect(url_for("trades.show", done="answer-withdrawn" if is_withdrawn else "answered"), code=303)
+
+
+def _is_withdrawn(offer: OfferRef) -> bool:
+    """Tell whether the ledger has forgotten an offer; False if it does not answer."""
+    try:
+        with signing.client_of(the_portal().town.member("auditor")) as client:
+            client.evaluate("auction:read_offer", offer, Offer)
+    except ClientError as error:
+        return isinstance(error, Refused) and error.code == "NOT_FOUND"
+    return False
 
 
 @bp.post("/market/requests/withdraw")

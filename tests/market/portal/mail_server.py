@@ -13,6 +13,7 @@ from msgspec import structs
 
 from identity import files
 from identity.tls import TlsAuthority
+from market.storage.folder import SETTINGS
 from market.storage.settings import MailSettings
 from wattloom.ports import free_ports
 
@@ -77,6 +78,17 @@ def mail_server(town, folder, *, speaks="starttls", **changes):
         town.settings = before
         asyncio.run_coroutine_threadsafe(_all_hung_up(), server.loop).result()
         server.stop()
+
+
+@contextmanager
+def named_mail_server(town, folder, *lines):
+    """Run a server, and name it in `market.toml`, as an operator does. `lines` are further settings."""
+    with mail_server(town, folder, speaks="none") as inbox:
+        port = town.settings.mail.port
+        table = ["", "[mail]", 'host = "127.0.0.1"', f"port = {port}", 'security = "none"']
+        with (town.path / SETTINGS).open("a") as settings:
+            print(*table, 'sender = "energy@example.org"', *lines, sep="\n", file=settings)
+        yield inbox
 
 
 async def _all_hung_up():

@@ -14,7 +14,7 @@ import pytest
 from market.portal import server
 from market.portal.office import invitations
 from market.portal.people import inviting
-from tests.market.portal.browsers import running_portal
+from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.changes.conftest import change, edit, logged, portal, staff, town  # noqa: F401 - fixtures
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.mail_server import mail_server
@@ -165,3 +165,17 @@ def test_a_clerk_who_corrects_an_address_is_told_of_the_letter_that_went_there(c
     link = next(row["link"] for row in csv.DictReader(letters.splitlines()) if row["name"] == "Bob Maier")
     assert browser.post(link, data={"name": "bob", "password": PASSWORD}).status_code == 303
     assert is_warned(address="Weg 9")
+
+
+@pytest.mark.long
+def test_the_count_falls_when_a_browser_has_downloaded_the_letters(carl, portal):
+    with running_portal(portal, lambda: 0) as address, running_chromium() as chromium:
+        page = chromium.new_context(**PHONE).new_page()
+        page.request.post(f"{address}/sign-in", form={"name": "carl", "password": PASSWORD})
+        page.goto(f"{address}{PAGE}")
+        with page.expect_download() as started:
+            page.get_by_text("Download letters").click()
+        assert started.value.suggested_filename == "letters.csv"
+        assert started.value.path().read_text().count("/welcome/") == 2
+        page.get_by_text("Nobody is waiting for an invitation.").wait_for()
+        assert page.locator("#counts dd").all_inner_texts() == ["0", "0", "2", "0"]

@@ -51,6 +51,17 @@ def test_a_form_that_is_sent_again_places_one_order_and_a_new_form_another(sign_
         browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
 
 
+def test_a_confirmation_that_is_sent_again_says_that_its_order_is_withdrawn(sign_in, form):
+    browser = sign_in("home0002")
+    confirmation = hidden_fields(browser.post("/market/orders", data=form))
+    browser.post("/market/orders", data=confirmation)
+    [order] = own(browser)
+    browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
+    again = browser.post("/market/orders", data=confirmation, follow_redirects=True).text
+    assert "The order is withdrawn." in again
+    assert own(browser) == []
+
+
 def test_an_order_that_cannot_be_is_refused_in_words(sign_in, form):
     browser = sign_in("home0002")
     for wrong, sentence in (

@@ -248,6 +248,17 @@ def test_the_cheapest_offers_are_taken_and_mistakes_are_refused_in_words(street)
     assert board(cid)["neighbours"] == []
 
 
+def test_a_confirmation_that_is_sent_again_says_that_its_answer_is_withdrawn(street):
+    ann, bob = map(street.browser, NAMES[:2])
+    asked = ask(ann, "2", "18")
+    shown = bob.post("/market/requests/offer", data=asked | {"energy_kwh": "1", "price_ct": "9"})
+    assert bob.post("/market/requests/offer", data=hidden_fields(shown)).location.endswith("=answered")
+    offer_id = board(bob)["neighbours"][0]["offers"][0]["offer_id"]
+    bob.post("/market/requests/withdraw", data=asked | {"offer": offer_id})
+    again = bob.post("/market/requests/offer", data=hidden_fields(shown), follow_redirects=True)
+    assert "The answer is withdrawn." in again.text
+
+
 def test_a_neighbour_can_offer_all_the_energy_that_a_request_shows(street):
     ann, bob = map(street.browser, NAMES[:2])
     asked = ask(ann, "0.196", "18")

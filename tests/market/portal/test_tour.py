@@ -252,6 +252,16 @@ def test_the_next_step_follows_the_last_stop_and_signs_in_only_a_local_visitor(a
     assert family.post("/demo/open?path=//elsewhere.example", **DIRECT).status_code == 404
 
 
+def test_the_tour_says_why_a_stop_stays_closed_after_a_change_of_password(app, portal, sign_in):
+    accounts = [DemoSignIn(role=Role.STAFF, name="staff@", password=PASSWORD)]
+    Demo(DemoState(speed=60, past_days=7), "127.0.0.1:8470", accounts).attach(app)
+    sign_in("", Role.STAFF)
+    portal.accounts.change_password("staff@", PASSWORD, "four other plain words")
+    page = app.test_client().post("/demo/open?path=/console/session", follow_redirects=True, **DIRECT).text
+    assert "The sign-in of staff@ has been changed" in page
+    assert PASSWORD not in page
+
+
 def test_each_stop_names_the_account_and_says_what_it_shows_and_the_last_leads_to_the_ending(app, sign_in):
     as_demo(app).phase = Phase.RUNNING
     browsers = {"home": sign_in("home0001"), "staff": sign_in("", Role.STAFF)}

@@ -7,11 +7,13 @@ from typing import NoReturn
 
 from identity import files
 from market.service.hosting import SilentHouses
+from market.service.mailing import keep_mailing_in_simulation
 from market.simulation.replay.practice import meter_files
 from market.simulation.replay.practice.customers import FIRST_DAY
 from market.simulation.replay.practice.town import DAY, LOOK_S, OPENS, Practice, Wish
 from market.simulation.replay.run import Simulation, simulating
 from market.storage.agenda import Duty, Event
+from wattloom.supervision import running
 
 
 async def serve(practice: Practice, opened: Callable[[], None]) -> NoReturn:
@@ -19,7 +21,10 @@ async def serve(practice: Practice, opened: Callable[[], None]) -> NoReturn:
     town, is_open = practice.town, False
     start_s = practice.morning_s(OPENS) - town.settings.slot_s
     while True:
-        async with simulating(town, SilentHouses(), start_s=start_s) as simulation:
+        async with (
+            simulating(town, SilentHouses(), start_s=start_s) as simulation,
+            running(keep_mailing_in_simulation(simulation.market)),
+        ):
             wish = practice.wish() or Wish(practice.today(), is_stopped=False)
             while True:
                 await _go_on(practice, simulation, wish)

@@ -94,6 +94,18 @@ def test_a_new_email_address_counts_only_after_its_link_is_used_by_the_same_acco
     assert "This link is used" in ann.get(link).text
 
 
+def test_a_used_link_stays_used_after_the_address_is_changed_back(ann, portal, tmp_path):
+    links = []
+    with mail_server(portal.town, tmp_path) as inbox:
+        for address in ("new@example.org", "ann@example.org"):
+            ann.post(f"{PAGE}/email", data={"email": address} | KNOWN)
+            links.append(inbox.link())
+            assert ann.post(f"{PAGE}/email/confirm", data=code_of(links[-1])).status_code == 303
+    assert "This link is used" in ann.get(links[0]).text
+    assert "This link is used" in alert(ann.post(f"{PAGE}/email/confirm", data=code_of(links[0])))
+    assert stored(portal).email == "ann@example.org"
+
+
 def test_a_link_ends_after_a_day(ann, portal, tmp_path, monkeypatch):
     with mail_server(portal.town, tmp_path) as inbox:
         ann.post(f"{PAGE}/email", data={"email": "new@example.org"} | KNOWN)
