@@ -179,6 +179,12 @@ def energy(wh: int) -> str:
     return f"{_decimal(round(kwh, 1), locale()) if abs(kwh) < 10 else _decimal(round(kwh), locale())} kWh"
 
 
+def fine_energy(wh: int) -> str:
+    """Return an energy as `energy` does, but keep its tenths above ten too, such as a car's 12.5 kWh."""
+    kwh = round(wh / WH_PER_KWH, 1)
+    return energy(wh) if kwh.is_integer() else f"{_decimal(kwh, locale())} kWh"
+
+
 def weight(grams: int) -> str:
     """Return a weight in kg."""
     return f"{_decimal(round(grams / 1_000, 1), locale())} kg"
@@ -234,6 +240,11 @@ def weekday(day: date) -> str:
     return _weekday(day, gettext("EEEE, d MMMM"), locale())
 
 
+def month_name(month: date) -> str:
+    """Return a month such as May 2026."""
+    return str(format_skeleton("yMMMM", month, locale=locale()))
+
+
 def short_day(day: date) -> str:
     """Return a day such as Mon, 4 May."""
     return str(format_skeleton("MMMEd", day, locale=locale()))
@@ -262,6 +273,7 @@ WORDS: Final = (
     rounded_cent_price,
     exact_kwh,
     energy,
+    fine_energy,
     weight,
     power,
     exact_power,
@@ -274,6 +286,7 @@ WORDS: Final = (
     day_of,
     weekday,
     short_day,
+    month_name,
 )
 """The functions available to templates."""
 

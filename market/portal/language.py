@@ -7,6 +7,7 @@ from typing import Final
 
 from babel.dates import format_date
 from flask import current_app, g, request
+from markupsafe import Markup
 
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.translation import LOCALES as LOCALES
@@ -60,6 +61,20 @@ def translated(source: Text | BaseException) -> str:
     """Return a message and its remedies as plain text in the language of the request."""
     message = message_of(source)
     return SEPARATOR.join([without_remedies(message), *map(remedy_text, message.remedies())])
+
+
+def as_sentence(source: Text | BaseException) -> Markup:
+    """Translate a message that stands alone: with a capital letter, a full stop, and commands as code."""
+    text = translated(source)
+    first_word = text.partition(" ")[0].removesuffix(",")
+    if first_word.isalpha() and first_word != "evcc":  # names such as sun_w keep their spelling
+        text = text[0].upper() + text[1:]
+    if not text.endswith((".", "?", "!")):
+        text += "."
+    parts = enumerate(text.split("`"))
+    return Markup("").join(
+        Markup("<code>{}</code>").format(part) if place % 2 else part for place, part in parts
+    )
 
 
 def without_remedies(message: Message) -> str:

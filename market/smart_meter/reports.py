@@ -32,6 +32,10 @@ class ReceiptRequest(msgspec.Struct, frozen=True, kw_only=True):
     starts_at_s: TimeS
     ends_at_s: TimeS
 
+    def __post_init__(self) -> None:
+        if self.ends_at_s <= self.starts_at_s:
+            raise ValueError("ends_at_s must be after starts_at_s")
+
 
 class MeterReport(msgspec.Struct, frozen=True, kw_only=True):
     """A meter's keys, and its answers to the last requests.

@@ -4,7 +4,7 @@ import shutil
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
-from datetime import date
+from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -165,6 +165,13 @@ def genuine_meter(
             refuse_other_devices(chain[0])
             if enrols_at_s > meter.not_after_s:  # the ledger's rules let some expired certificates pass
                 raise MeterRefused("the meter's certificate has expired; ask its manufacturer for a new one")
+            # A simulation's clock is in the past, but its user's meters are made today.
+            if valid_from_s(chain) > max(enrols_at_s, time.time()):
+                raise MeterRefused(
+                    "the meter's certificate is not valid before %(day)s; enrol it then, or ask its "
+                    "manufacturer for another one",
+                    day=datetime.fromtimestamp(valid_from_s(chain), UTC).date(),
+                )
     except IdentityError as error:
         raise MeterRefused(
             "this is no genuine meter's certificate; use its meter.pem; %(reason)s",

@@ -34,6 +34,15 @@ prepare for such a day every night would cost the family more than its battery s
 BELOW_EXPORT_LIMIT_W: Final = 200.0
 """Distance that a battery keeps from the export limit. At the limit, no sensor shows what is curtailed."""
 
+TAPER_H: Final = 1 / 3
+"""The guard allows only a discharge that could go on for up to this long without reaching the reserve.
+
+A battery with just enough energy would therefore miss the end of a peak, and raise the month's peak each day.
+"""
+
+SHAVED_W: Final = 10.0
+"""A forecast that exceeds the peak by less than this differs only by rounding."""
+
 EXPORT_SHARE: Final = 0.4
 """Share of its home's solar energy that a battery expects to give to neighbours in each later slot."""
 
@@ -134,16 +143,28 @@ class BatteryBatch:
         export_limits_w = np.array([[battery_export_limit_w(self.homes[row])] for row in rows])
         unlimited = Habit(np.full(slots, np.inf), *np.zeros((2, slots)))
         peak_rules = np.array([self.allowed.get(row, unlimited) for row in rows])
+        promised_wh = _held_wh([self.obligations[row] for row in rows], slots)
         return Horizon(
             need_kwh=need_kwh + errors_kwh,
             least_kwh=least_kwh,
             most_kwh=np.minimum(most_kwh, below_peak_kwh),
             export_kwh=np.where(expected.is_learned, export_kwh, np.inf),
             export_limit_kwh=export_limits_w * self.slot_h / WH_PER_KWH,
-            held_wh=_held_wh([self.obligations[row] for row in rows], slots),
+            held_wh=promised_wh + self._peak_margins_wh(rows, -below_peak_kwh),
             expected=expected,
             peak=Habit(*peak_rules.swapaxes(0, 1)),
         )
+
+    def _peak_margins_wh(self, rows: list[int], above_peak_kwh: FloatArray) -> FloatArray:
+        """Return what each battery must still hold after a slot in which it shaves a charged peak, (N, H)."""
+        margins_wh = np.zeros_like(above_peak_kwh)
+        for place, row in enumerate(rows):
+            home = self.homes[row]
+            if home.battery is not None and self.peaks_w[row] < 1_000 * home.connection_kw:
+                shaved_w = WH_PER_KWH * above_peak_kwh[place] / self.slot_h
+                allowed_w = shaved_w + 100 * home.battery.power_kw  # the guard rounds down to a tenth
+                margins_wh[place] = (shaved_w > SHAVED_W) * allowed_w * TAPER_H / home.battery.efficiency
+        return margins_wh
 
 
 def _export_kwh(

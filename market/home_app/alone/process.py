@@ -43,11 +43,15 @@ class LearningAgent(Agent):
         """Read the devices. Once a day, also check whether there are enough readings of earlier days."""
         super().observe(at_s)
         calendar, home = self.ledger.calendar, self.household
-        # The last slot of a day is stored only after the first reading of the next.
-        is_closed = all(start_s >= calendar.place(at_s)[0] for start_s in self.open_slots)
-        if is_closed and (day := calendar.day(at_s)) != self._judged_day:
+        day = calendar.day(at_s)
+        if day != self._judged_day and self.has_closed_days_before(day):
             self.is_learning = home.home in expected_of(calendar, self.store, [home], day).silent
             self._judged_day = day
+
+    def has_closed_days_before(self, day: date) -> bool:
+        """Tell whether all earlier slots are stored. A day's last one waits for the next day's first step."""
+        midnight_s = self.ledger.calendar.slots_of(day).start
+        return all(start_s >= midnight_s for start_s in self.open_slots)
 
     def forget_forecast(self) -> None:
         """Also judge anew whether there are enough readings."""
@@ -106,7 +110,8 @@ class AloneProcess(AgentProcess[OwnSite]):
         points = None if self._devices is None else self._devices.status.set_points
         if points is not None and points.battery_w is not None:
             self._savings.note_steering(today)
-        if today != self._estimated_on:
+        # Midnight may have passed since the step, and only the next step stores the day's last slot.
+        if today != self._estimated_on and self._agent.has_closed_days_before(today):
             self._savings.estimate_before(today)
             self._estimated_on = today
 

@@ -57,6 +57,8 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     peak_nano : the part of the saving that comes from a peak charge; see `SavingsBook._with_peak_charge`
     normal_peak_wh : the highest slot of the simulated day; None if the day was not simulated
     missing_s : the time without readings, which adds nothing to cost and saving
+    normal_cost_nano : `cost_nano` of the simulated day; None if that is not known
+    month_peaks_w : under a peak charge, the month's real and simulated peak up to that day
     """
 
     day: date
@@ -69,6 +71,8 @@ class DaySaving(msgspec.Struct, frozen=True, kw_only=True):
     peak_nano: int = 0
     normal_peak_wh: int | None = None
     missing_s: int = 0
+    normal_cost_nano: int | None = None
+    month_peaks_w: tuple[int, int] | None = None
 
 
 class OwnSavings(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,6 +80,13 @@ class OwnSavings(msgspec.Struct, frozen=True, kw_only=True):
 
     days: list[DaySaving] = []
     total_nano: int = 0
+
+    @property
+    def is_gain_taken_back(self) -> bool:
+        """Whether the last day's loss is mainly a new peak that is no higher than the simulated one."""
+        last = self.days[-1]
+        month = [each for each in self.days if each.day >= last.day.replace(day=1)]
+        return last.peak_nano < last.saved_nano / 2 < 0 <= sum(each.peak_nano for each in month)
 
 
 class SavingsBook:
@@ -135,7 +146,8 @@ class SavingsBook:
         # Many homes stop their export at negative prices, so it counts only in slots that show real export.
         is_stopped = (prices.feed_in < 0) & (np.array(lived.net_wh) > -STOPPED_W * slots.step / 3600)
         least_wh = np.where(is_stopped, np.minimum(lived.net_wh, 0), normal.net_wh)
-        saved_nano = _cost_nano(np.maximum(normal.net_wh, least_wh).tolist(), prices) - real.cost_nano
+        normal_cost_nano = _cost_nano(np.maximum(normal.net_wh, least_wh).tolist(), prices)
+        saved_nano = normal_cost_nano - real.cost_nano
         extra_wear_nano = wear_nano(home, lived) - wear_nano(home, normal)
         saved_nano += ahead_nano - before.ahead_nano - extra_wear_nano
         return replace(
@@ -146,6 +158,7 @@ class SavingsBook:
             ahead_nano=ahead_nano,
             wear_nano=extra_wear_nano,
             normal_peak_wh=max(*normal.net_wh, 0),
+            normal_cost_nano=normal_cost_nano,
         )
 
     def _with_peak_charge(self, saving: DaySaving) -> DaySaving:
@@ -170,7 +183,10 @@ class SavingsBook:
         charges_nano = [peak_charge(peak, both_wh, self._calendar.slot_s)[1] for peak in peaks]
         normal_nano, real_nano = np.sum(charges_nano, axis=0).tolist()
         peak_nano = normal_nano - real_nano - sum(each.peak_nano for each in month.values())
-        return replace(saving, saved_nano=saving.saved_nano + peak_nano, peak_nano=peak_nano)
+        peaks_w = real_wh * 3600 // self._calendar.slot_s, normal_wh * 3600 // self._calendar.slot_s
+        return replace(
+            saving, saved_nano=saving.saved_nano + peak_nano, peak_nano=peak_nano, month_peaks_w=peaks_w
+        )
 
     def _reading(self, day: date) -> Reading | None:
         start_s = self._calendar.slots_of(day).start

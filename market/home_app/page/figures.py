@@ -18,7 +18,7 @@ from market.home_app.alone.saving import OwnSavings
 from market.home_app.page.status import AgentStatus, PageBackend
 from market.households.consent import Purpose
 from market.households.household import Household
-from market.households.kinds import NAMES, loads_w
+from market.households.kinds import KINDS, NAMES, loads_w
 from market.households.readings import Source
 from market.portal.gain import Gain
 from market.portal.home.house_card import HouseCard, house_card
@@ -121,7 +121,7 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
     figures = replace(figures, peak=month_peak(household, source.store, calendar, source.tariff(), at_s))
     if figures.car is not None and (taken_wh := source.car_wh()) is not None:
         figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))
-    figures = _without_void_plans(figures, status)
+    figures = _without_void_plans(figures, status, household)
     if status.override is not None:
         figures = _overruled(figures, status.override)
     facts = source.market_facts()
@@ -157,8 +157,11 @@ def _ahead(source: PageBackend, at_s: int) -> Ahead:
     return replace(ahead, sold_w=[sold_now_w, *ahead.sold_w[1:]])
 
 
-def _without_void_plans(figures: TodayPage, status: AgentStatus) -> TodayPage:
+def _without_void_plans(figures: TodayPage, status: AgentStatus, household: Household) -> TodayPage:
     """Leave out the plan of each device that the agent cannot steer now."""
+    if status.telemetry is None and figures.why.unplanned:  # the last plan may still have the other devices
+        devices = [kind.name for kind in KINDS if kind.is_in(household)]
+        figures = replace(figures, why=replace(figures.why, unplanned=devices))
     is_void = status.telemetry is None or figures.why.offline_since_s is not None
     void = set(NAMES) if is_void else {*figures.why.unplanned, *status.unsteered}
     if status.is_learning:  # the plan has no battery yet

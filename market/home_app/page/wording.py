@@ -4,7 +4,7 @@ from typing import Final, NamedTuple
 
 from market.agents.control.override import Button
 from market.agents.ports import Telemetry
-from market.home_app.alone.saving import DaySaving
+from market.home_app.alone.saving import OwnSavings
 from market.home_app.page.figures import AgentDay
 from market.home_app.page.status import AgentStatus
 from market.households.kinds import BATTERY, DeviceName
@@ -69,7 +69,7 @@ def car_hint_of(figures: AgentDay) -> str:
     if figures.agent.dry_run:
         return gettext("In a dry run, a wish changes the plan alone.")
     if seen is None:
-        return gettext("Your agent cannot reach the charger now.")
+        return gettext("Your agent has no reading of the charger now.")
     if figures.agent.override is not None and figures.agent.override.button is Button.PAUSE:
         return gettext("Your agent pauses, so the charger runs in its normal mode.")
     if "car" in seen.by_hand:
@@ -93,9 +93,12 @@ def no_session(status: AgentStatus) -> str:
     )
 
 
-def saving_sentence(day: DaySaving) -> str:
-    """Compare a day's cost with the self-consumption mode in one sentence, even if nothing was saved."""
+def saving_sentence(savings: OwnSavings) -> str:
+    """Compare the last day with the self-consumption mode in one sentence, even if nothing was saved."""
+    day = savings.days[-1]
     cents = round(100 * day.saved_nano / NANO)
+    if cents and savings.is_gain_taken_back:
+        return gettext("A new peak of the month takes back what an earlier day had gained, or a part of it.")
     if not day.is_steered:
         return gettext("Your agent steered no battery that day, so no saving is counted.")
     if cents > 0:

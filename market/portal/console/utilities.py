@@ -20,8 +20,8 @@ from market.portal.answers import PageResponse, download, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
+from market.portal.formats import month_name
 from market.portal.language import gettext, language
-from market.portal.money.page import month_name
 from market.portal.people.access import guests_too
 from network.client import ClientError
 from wattloom.logs import log

@@ -139,7 +139,7 @@ def _battery(household: Household) -> HomeBattery:
 
 
 def _car(_: Household) -> HomeCar:
-    return HomeCar(
+    car = HomeCar(
         need_kwh=_number(
             "need_kwh", KWH, 0.1, 200, gettext("Give the energy for a day in kWh, from 0.1 to 200.")
         ),
@@ -148,6 +148,9 @@ def _car(_: Household) -> HomeCar:
         leaves=read_time("leaves"),
         leaves_at_weekends=read_time("leaves_at_weekends"),
     )
+    if car.returns in (car.leaves, car.leaves_at_weekends):
+        raise FormError(gettext("The car cannot be back at the time at which it leaves. Give a later time."))
+    return car
 
 
 def _heat_pump(household: Household) -> HeatPump:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-from babel.dates import format_date, format_skeleton
+from babel.dates import format_date
 from babel.numbers import format_decimal
 from flask import Blueprint, Response, abort
 from flask.typing import ResponseReturnValue
@@ -29,7 +29,7 @@ from market.office.documents.yearly_statements import yearly_statements
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
-from market.portal.formats import as_shown, exact_price, is_nothing, short_day
+from market.portal.formats import as_shown, exact_price, is_nothing, month_name, short_day
 from market.portal.gain import Gain
 from market.portal.language import gettext, locale
 from market.portal.money.bill_rows import bill_rows
@@ -336,12 +336,6 @@ def two_way_notes(bill: DayBill) -> list[str]:
 def entry_name(entry: AccountEntry) -> str:
     """Return the label of an entry of a statement of account."""
     return gettext(WORDS[entry.kind])
-
-
-@bp.app_template_global()
-def month_name(month: date) -> str:
-    """Return a month such as May 2026."""
-    return str(format_skeleton("yMMMM", month, locale=locale()))
 
 
 @bp.app_template_global()

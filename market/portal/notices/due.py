@@ -14,10 +14,9 @@ from market.households.appliances import RunStage
 from market.households.consent import Purpose
 from market.households.readings import Source
 from market.portal.context import Portal
-from market.portal.formats import clock, weekday
+from market.portal.formats import clock, month_name, weekday
 from market.portal.language import gettext
 from market.portal.market_kind import coming_change, coming_rule, order_terms
-from market.portal.money.page import month_name
 from market.portal.notices.subscriptions import Subscription, Topic
 from market.portal.today.wording import SILENT_S
 from wattloom import DAY_S

@@ -1,5 +1,6 @@
 """Explain the next actions of a home's devices, each with a sentence that gives its reason."""
 
+import math
 from typing import Final
 
 import msgspec
@@ -13,6 +14,7 @@ from market.households.kinds import LOADS, DeviceName
 from market.portal.formats import clock, date_of, degrees, short_price
 from market.portal.language import gettext
 from market.portal.real_prices import with_vat
+from market.portal.today.battery import LEAST_W
 from market.portal.today.device_words import WORDS_OF, cools_because
 from wattloom.messages import Message, message_of
 
@@ -80,8 +82,17 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
     )
 
 
-def next_action(action: Action, at_s: int) -> str:
-    """Say in a few words what a device does, and from or until when."""
+def next_action(action: Action, at_s: int, power_w: int | None = None) -> str:
+    """Say in a few words what a device does, and from or until when. `power_w` is its measured power."""
+    # A plan spreads a charge over all hours of one price, but the control waits until the last of them.
+    if (
+        action.from_s <= at_s
+        and power_w is not None
+        and power_w * math.copysign(1, action.energy_wh) < LEAST_W
+    ):
+        if action.energy_wh > 0:
+            return gettext("Plans to charge by %(time)s", time=clock(action.until_s))
+        return gettext("Plans to discharge by %(time)s", time=clock(action.until_s))
     if action.device == "heat_pump":
         verb = gettext("Cools") if action.is_cooling else gettext("Heats")
     else:

@@ -13,6 +13,7 @@ from market.households.kinds import LOADS, NAMES
 from market.portal import axes, charts, formats, real_prices
 from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import (
+    as_sentence,
     gettext,
     lacks_sharing,
     language,
@@ -55,7 +56,7 @@ def speak(app: Flask) -> None:
     app.jinja_env.globals.update({word.__name__: word for word in words})
     app.jinja_env.globals.update(DEVICE_NAMES=NAMES)
     app.jinja_env.globals.update(axes=axes, charts=charts, language=language, locale=locale, _=gettext)
-    app.jinja_env.filters.update(translated=translated, reworded=reworded)
+    app.jinja_env.filters.update(translated=translated, as_sentence=as_sentence, reworded=reworded)
     app.jinja_env.finalize = with_local_day
     # Jinja wraps the globals in a ChainMap, which is slow to search and copy at each import of macros.
     shared = app.jinja_env.globals

@@ -112,3 +112,14 @@ async def test_nothing_is_steered_while_a_replays_clock_stands_still(site):
 async def test_a_set_point_outlasts_several_jumps_of_a_replays_clock(site):
     site.clock = HomeClock(is_replayed=True)
     assert AloneProcess(site, dry_run=False)._agent.hold_s >= 3 * 3_600
+
+
+async def test_a_day_is_estimated_only_once_its_last_slot_is_stored(site, monkeypatch):
+    process = AloneProcess(site, dry_run=False)
+    watch(process, range(24 * 60))
+    monkeypatch.setattr(process, "_today", lambda: date(2026, 1, 13))  # midnight has come after the step
+    await process._estimate_saving()
+    watch(process, [24 * 60])
+    await process._estimate_saving()
+    [day] = process._savings.recent(date(2026, 1, 13)).days
+    assert day.missing_s == 0

@@ -113,3 +113,21 @@ def test_a_family_says_whether_its_devices_have_a_solar_sensor(browser, portal, 
         page = browser.post("/home/devices/has_sun", data={"has_sun": answer}, follow_redirects=True)
         assert f'name="has_sun" value="{answer}" checked' in page.text
         assert portal.records.household("bare").has_sun is (answer == "yes")
+
+
+@pytest.mark.parametrize("time", ["6:30", "03:00"])
+def test_a_car_cannot_be_back_when_it_leaves(browser, portal, time):
+    answer = browser.post("/home/devices/car", data=FORMS["car"] | {"returns": time})
+    assert answer.status_code == 422
+    assert "cannot be back at the time at which it leaves" in answer.text
+    assert portal.records.household("bare") == BARE
+
+
+def test_the_portal_does_not_judge_the_price_of_a_home_whose_agent_knows_it_better(browser, portal):
+    def price_card():
+        return browser.get("/today").text.partition('id="price-now"')[2].partition("</section>")[0]
+
+    assert 'class="level' in price_card()
+    portal.records.change_household("bare", own_agent="ab")
+    assert 'class="level' not in price_card()
+    assert "page at home also counts your own sun" in price_card()

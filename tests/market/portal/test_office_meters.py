@@ -1,4 +1,5 @@
 import io
+import time
 from contextlib import closing
 from dataclasses import replace
 
@@ -55,6 +56,16 @@ def test_staff_enrol_a_genuine_meter_for_one_home_and_revoke_it_for_good(portal,
     assert "revoked for good" in enrol("home0001", first).text
     assert enrol("home0001", second).status_code == 303
     assert [each["state"] for each in staff.get(f"{PAGE}.json").json["meters"]] == ["waiting", "revoked"]
+
+
+def test_a_certificate_that_is_not_valid_yet_is_refused(portal, sign_in):
+    staff, maker = sign_in("", Role.STAFF), example_manufacturer(now_s=int(time.time()), name="early")
+    trust_manufacturer(portal.town, maker.chain[-1])
+    early = to_pem(maker.issue_meter("m-2", manufactured_at_s=int(time.time()) + 30 * 86_400).chain)
+    refused = staff.post(PAGE, data={"home": "home0001", "file": (io.BytesIO(early), "meter.pem")})
+    assert refused.status_code == 422
+    assert "certificate is not valid before" in refused.text
+    assert portal.records.certified_meters() == []
 
 
 def test_an_expired_certificate_is_refused_although_the_ledgers_rules_would_take_it(portal, sign_in):

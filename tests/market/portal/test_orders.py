@@ -20,6 +20,7 @@ def test_an_order_is_placed_once_its_worst_case_is_confirmed_and_can_be_withdraw
     browser = sign_in("home0002")
     asked = browser.post("/market/orders", data=form)
     assert "At worst it costs you" in asked.text
+    assert ".." not in browser.post("/market/orders", data=form, headers={"Accept-Language": "de"}).text
     assert own(browser) == []
     placed = browser.post("/market/orders", data=hidden_fields(asked), follow_redirects=True).text
     assert "Your order is placed" in placed

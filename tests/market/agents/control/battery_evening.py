@@ -11,6 +11,7 @@ from market.agents.ledger import StandaloneLedger
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
 from market.devices.guard import Guard
+from market.devices.links import DeviceTraits
 from market.home_app.alone.tariff import OwnFacts, OwnTariff
 from market.households.devices import DeviceState
 from market.households.household import HomeBattery, Household
@@ -24,14 +25,28 @@ BATTERY = HomeBattery(capacity_kwh=10, power_kw=5)
 
 def usual_w(since_midnight_s):
     """Return the use of every day: 4 kW from 18:00 to 20:00."""
-    hours = np.asarray(since_midnight_s) / 3_600
+    hours = np.asarray(since_midnight_s) / 3_600 % 24
     return np.where((hours >= 18) & (hours < 20), EVENING_W, BASE_W)
 
 
 class Evening:
-    """The hours from `from_h` to `until_h` of a month's first day. `noise_w` is added to each tick's use."""
+    """The hours from `from_h` to `until_h` of a month's first day. `noise_w` is added to each tick's use.
 
-    def __init__(self, *, stored_wh, battery=BATTERY, from_h=18, until_h=21, tick_s=30, noise_w=0, **prices):
+    A battery without `has_timeout` is limited as one behind Home Assistant is.
+    """
+
+    def __init__(
+        self,
+        *,
+        stored_wh,
+        battery=BATTERY,
+        from_h=18,
+        until_h=21,
+        tick_s=30,
+        noise_w=0,
+        has_timeout=True,
+        **prices,
+    ):
         own = OwnTariff(time_zone="Europe/Brussels", cents_per_kwh=30, feed_in_cents_per_kwh=5, **prices)
         facts = OwnFacts(own)
         home = Household(home="ann", meter="AT1", battery=battery)
@@ -49,6 +64,7 @@ class Evening:
         around = Surroundings(self.ticks_s, facts.calendar.zone, use_w * tick_s / 3_600, 0 * use_w)
         state = DeviceState(stored_wh=stored_wh)
         self.devices = SimulatedDevices(home, around, state=state, at_s=self.ticks_s.start)
+        self.devices.traits = lambda: {"battery": DeviceTraits(has_timeout=has_timeout)}
         self.guard = Guard(self.devices, home, zone=facts.calendar.zone)
         self.agent = Agent(home, StandaloneLedger(facts.calendar, facts.tariff), store, self.guard)
         self.agent.uses_batches = False

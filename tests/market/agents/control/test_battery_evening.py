@@ -22,6 +22,21 @@ def test_a_battery_that_holds_enough_keeps_the_daily_peak_at_the_tariffs_minimum
     assert evening.quarters_w.max() <= 2_500 * 1.01
 
 
+@pytest.mark.parametrize("has_timeout", [True, False])
+@pytest.mark.parametrize("reserve_share", [0, 0.1])
+def test_a_battery_that_buys_for_a_peak_buys_enough_to_keep_its_power_to_the_end(has_timeout, reserve_share):
+    battery = replace(BATTERY, reserve_share=reserve_share)
+    start = {"stored_wh": 10_000 * reserve_share, "from_h": 14, "tick_s": 60}
+    evening = Evening(battery=battery, has_timeout=has_timeout, **start, **PEAK_CHARGE).lived()
+    assert evening.quarters_w.max() == pytest.approx(2_500, abs=5)
+
+
+@pytest.mark.long
+def test_the_peak_does_not_rise_from_day_to_day():
+    days = Evening(stored_wh=0, from_h=1, until_h=5 * 24, tick_s=90, has_timeout=False, **PEAK_CHARGE).lived()
+    assert days.quarters_w.max() == pytest.approx(2_500, abs=5)
+
+
 def test_a_restless_load_changes_the_mode_of_a_battery_at_most_once_a_minute(monkeypatch):
     def shortest_stay_s():
         battery = replace(BATTERY, reserve_share=0.3)

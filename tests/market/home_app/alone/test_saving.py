@@ -247,3 +247,27 @@ def test_a_new_month_does_not_take_back_the_last_ones_peak_charge(tmp_path):
     days.live(last, {3: 2_000, 18: -1_000, 19: -1_000})
     days.live(first, {})
     assert days.saved_cents(first + timedelta(days=1), PEAK) == [0, -2 * 400 - 4, 0]
+
+
+@pytest.mark.parametrize(("second_wh", "is_taken_back"), [(3_200, True), (4_500, False)])
+def test_a_higher_peak_takes_a_gain_back_and_is_a_loss_only_above_the_simulated_one(
+    tmp_path, second_wh, is_taken_back
+):
+    days = Days(tmp_path)
+    load_wh = [4_000 if hour == 18 else 1_000 for hour in range(24)]
+    for day, peak_wh in ((FIRST, 2_900), (SECOND, second_wh)):
+        flows_wh = [(peak_wh - 4_000) * ((hour == 18) - (hour == 3)) for hour in range(24)]
+        stored_wh = [1_000 * (peak_wh > 4_000) + each for each in accumulate(flows_wh)]
+        reading = Reading(
+            net_wh=list(map(add, load_wh, flows_wh)), load_wh=load_wh, sun_wh=[0] * 24, stored_wh=stored_wh
+        )
+        days.store.put_readings(CALENDAR.slots_of(day).start, {"home": reading}, source=Source.LIVE)
+        days.book().note_steering(day)
+    days.book(PEAK).estimate_before(THIRD)
+    family = Family().lived()
+    family.source = dataclasses.replace(family.source, own_savings=lambda: days.book(PEAK).recent(THIRD))
+    card = family.browser().get("/today").text.partition('id="saving"')[2].partition("</section>")[0]
+    assert ("takes back what an earlier day had gained" in card) == is_taken_back
+    assert ("would have been cheaper" in card) != is_taken_back
+    assert f"was {second_wh / 1_000} kW, against 4.0 kW in self-consumption mode" in card
+    assert "it would have cost €10.80" in card, "27 kWh at 40 cents"

@@ -93,7 +93,7 @@ def test_a_fault_is_shown_as_text(family, browser):
     page = browser.get("/today").text
     assert "sensor.&lt;b&gt;grid&lt;/b&gt; does not exist" in page
     assert "Your agent has no reading of your devices now" in page
-    assert "cannot reach the charger" in page
+    assert "no reading of the charger" in page
 
 
 def test_a_fault_of_the_devices_is_german_on_the_page_and_english_text_for_programs(family, browser):
@@ -102,7 +102,7 @@ def test_a_fault_of_the_devices_is_german_on_the_page_and_english_text_for_progr
     fault = message_of(refusal.value)
     family.report(telemetry=replace(family.status.telemetry, notes=(fault,)), faults=[fault])
     page = browser.get("/today", headers=GERMAN).text
-    assert "die Netzleistung beträgt -1.250.000 W und liegt damit außerhalb von" in page
+    assert "Die Netzleistung beträgt -1.250.000 W und liegt damit außerhalb von" in page
     assert "das sieht aus wie W, die als kW angegeben sind, korrigieren Sie also die Einheit</p>" in page
     status = browser.get("/today.json").json["agent"]
     assert status["faults"] == status["telemetry"]["notes"] == [str(fault)]
@@ -290,3 +290,42 @@ async def test_a_real_agent_obeys_the_wishes_of_the_page(tmp_path):
     assert car_w == pytest.approx(4_000, abs=10)
     assert "will not have enough by 20:00" in page
     assert (await after(wish="none"))[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("fault", "shown"),
+    [
+        ("the car must pass `wattloom <home>`", "The car must pass <code>wattloom &lt;home&gt;</code>."),
+        ("sun_w has no value", "sun_w has no value."),
+        ("evcc has stopped.", "evcc has stopped."),
+    ],
+)
+def test_a_fault_is_a_sentence_in_which_names_keep_their_spelling(family, browser, fault, shown):
+    family.report(faults=[fault])
+    assert f'<p class="problem">{shown}</p>' in browser.get("/today").text
+
+
+@pytest.mark.parametrize(("battery_w", "words"), [(1_000, "Charges until"), (0, "Plans to charge by")])
+def test_a_battery_is_said_to_charge_only_while_it_does(family, browser, battery_w, words):
+    plan = family.store.plans()["ours"]
+    charges = replace(plan.actions[0], device="battery")
+    family.store.put_plans({"ours": replace(plan, actions=[charges])})
+    family.report(telemetry=replace(family.status.telemetry, battery_w=battery_w))
+    assert f'<span class="action">{words} 14:00' in browser.get("/today").text
+
+
+def test_all_devices_are_out_of_the_plan_while_the_agent_reads_none(family, browser):
+    family.at_s += 5 * 3_600
+    family.report(telemetry=None, set_points=None)
+    assert "Not in the plan: Battery, Electric car, Heat pump." in browser.get("/today").text
+
+
+@pytest.mark.parametrize(("days_later", "title"), [(0, "This month"), (30, "Last month"), (60, "June 2026")])
+def test_the_gain_is_titled_with_its_own_month(family, browser, days_later, title):
+    family.at_s += days_later * 86_400
+    assert f"<h2>{title}</h2>" in browser.get("/today").text
+
+
+def test_a_cars_energy_keeps_its_tenths(family, browser):
+    family.change(car=replace(family.household.car, need_kwh=12.5))
+    assert "Its usual plan is 12.5 kWh" in browser.get("/today").text

@@ -94,7 +94,7 @@ async def test_a_practice_market_sends_its_invoices_and_notices_by_itself(tmp_pa
         stack.enter_context(town.acquire_service_lock(print))
         async with running(serve(practice, is_idle.set)):
             await is_idle.wait()
-            days = practice.advance(date(2026, 5, 4), is_stopped=False, show=lambda _: None)
+            days = practice.advance(date(2026, 5, 21), is_stopped=False, show=lambda _: None)
             await asyncio.to_thread(list, days)
             await asyncio.to_thread(wait_for, lambda: inbox, "the invoice")
             assert [part.get_content_type() for part in inbox.pop().iter_attachments()] == ["application/pdf"]

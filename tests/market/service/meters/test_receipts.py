@@ -16,7 +16,7 @@ from market.service.meters.receipts import ReceiptRequests
 from market.smart_meter.errors import MeterError
 from market.smart_meter.meter import Meter
 from market.smart_meter.reports import MeterReport, Readiness, ReceiptRequest, ReceiptState
-from market.smart_meter.running import RunningMeter
+from market.smart_meter.running import RunningMeter, _read_requests
 from market.storage.records.certified_meters import CertifiedMeter
 from tests.chaincode.existence import world
 from tests.market.smart_meter.fleet import prepared, vouched
@@ -209,3 +209,10 @@ COMING = SimpleNamespace(number=2, requests_until_s=5_000, starts_at_s=9_000, en
 def test_a_meter_without_a_key_gets_the_time_of_its_next_keys(service, keys_left, epochs, now_s, expected):
     service.requests.answer(call_of(MeterReport(keys_left=keys_left), nonce_of(service)), KEY)
     assert service.requests.readiness(RECORD, epochs, now_s=now_s) == expected
+
+
+@pytest.mark.parametrize("slots", [0, -1])
+def test_a_request_that_does_not_end_after_its_start_is_refused(slots):
+    fields = msgspec.to_builtins(request(1, 100)) | {"ends_at_s": NOON_S + 900 * slots}
+    with pytest.raises(MeterError, match="ends_at_s must be after starts_at_s"):
+        _read_requests(msgspec.json.encode([fields]))
