@@ -22,8 +22,8 @@ def test_a_fault_is_german_unless_an_earlier_release_has_stored_it(sign_in, own_
     browser = sign_in(home.home)
     page = browser.get("/today", headers=GERMAN).text
     figures = browser.get("/today.json").json
-    assert "die Batterie wird nicht gesteuert, weil nichts den Ladestand und die Leistung meldet" in page
-    assert "as it was stored" in page
+    assert "Die Batterie wird nicht gesteuert, weil nichts den Ladestand und die Leistung meldet" in page
+    assert "As it was stored." in page
     assert "Es wurde kein Plan gefunden, deshalb bleiben die Geräte im Normalbetrieb." in page
     assert "LinAlgError" not in page
     assert figures["why"]["faults"] == [each.sentence for each in faults]

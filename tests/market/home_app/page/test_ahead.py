@@ -217,7 +217,7 @@ def test_the_reading_is_named_that_a_device_lacks(lacking, told):
     assert agent.faults == []
     agent.telemetry = replace(agent.telemetry, **{lacking: None})
     family.report(faults=[each.sentence for each in agent.faults])
-    assert told in html.unescape(family.browser().get("/today").text)
+    assert told in html.unescape(family.browser().get("/today").text).lower()
     agent.weather = Weather(outdoor_c=((at(12), 4.0),))
     assert bool(agent.faults) == (lacking != "outdoor_c")
 

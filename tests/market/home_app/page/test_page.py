@@ -103,7 +103,7 @@ def test_a_fault_of_the_devices_is_german_on_the_page_and_english_text_for_progr
     family.report(telemetry=replace(family.status.telemetry, notes=(fault,)), faults=[fault])
     page = browser.get("/today", headers=GERMAN).text
     assert "Die Netzleistung beträgt -1.250.000 W und liegt damit außerhalb von" in page
-    assert "das sieht aus wie W, die als kW angegeben sind, korrigieren Sie also die Einheit</p>" in page
+    assert "das sieht aus wie W, die als kW angegeben sind, korrigieren Sie also die Einheit.</p>" in page
     status = browser.get("/today.json").json["agent"]
     assert status["faults"] == status["telemetry"]["notes"] == [str(fault)]
     assert str(fault).startswith("grid power reads -1,250,000 W, outside of")
