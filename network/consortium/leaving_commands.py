@@ -4,7 +4,6 @@ Each command imports what it needs, so that the other commands of `wattloom netw
 """
 
 from datetime import UTC, date, datetime
-from shlex import quote
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -58,7 +57,8 @@ def leave_command(
             fail(f"--last-day: name {earliest} or a later day, because days that are open cannot be closed")
         client.submit("governance:name_last_day", LastDay(day=(last_day - EPOCH).days))
         _show(read_checklist(client, organisation))
-    tell(f"when this is settled, each member runs: {_remove(network, organisation)}")
+    command = f"wattloom network remove-member FOLDER {organisation} --as ORGANISATION"
+    tell(f"when this is settled, each member runs: {command}")
 
 
 def checklist_command(network: Network, member: Member, as_json: AsJson = False) -> None:
@@ -110,10 +110,6 @@ def remove_member_command(network: Network, member: Member, organisation: As) ->
     removing.stop_trusting(folder, member)
     if gateways:
         typer.echo(f"if `gateways` in your market.toml has {', '.join(gateways)}, delete that there")
-
-
-def _remove(network: object, member: str) -> str:
-    return f"wattloom network remove-member {quote(str(network))} {member} --as ORGANISATION"
 
 
 def _show(found: "Checklist") -> None:

@@ -225,7 +225,7 @@ def _next_step(found: UtilitiesMonth, each: PartnerStatement) -> str:
     due = money(abs(each.due_cents))
     if document := each.document:
         return (
-            f"document {document.printed} has {money(document.total_cents)} with VAT, due on "
+            f"document {document.printed} is for {money(document.total_cents)} with VAT, due on "
             f"{document.due_on}; {money(document.unpaid_cents)} of it is unpaid"
         )
     if each.booked_month:

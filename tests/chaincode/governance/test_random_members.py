@@ -1,11 +1,15 @@
 """Members join and leave while money, debts, orders and holds are open. No money is lost or stays locked."""
 
+from collections import Counter
 from contextlib import suppress
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from chaincode.accounts.debts import BookDebtInvoice, DebtDays, DebtStatement, is_invoiced
+from chaincode.accounts.errors import LessOwed
 from chaincode.accounts.invariants import faults_of_state
 from chaincode.accounts.records import Account
 from chaincode.api import AlreadyExists, Forbidden
@@ -20,7 +24,7 @@ from chaincode.governance.consensus import observer_admitted
 from chaincode.governance.messages import AddValidator, BookPayment, RemoveValidator, SetObservers, Status
 from chaincode.governance.records import Admission, ObserverOwners
 from tests.chaincode.escrow import world as escrow
-from tests.chaincode.governance.trading_members import EUR, TradingMembers
+from tests.chaincode.governance.trading_members import EUR, TradingMembers, bank
 from tests.chaincode.governance.world import admin, key, node_id
 from tests.support import searches
 from wattloom import DAY_S
@@ -44,6 +48,8 @@ class Members(RuleBasedStateMachine):
         self.known = list(FOUNDERS)
         self.purses = []
         self.held = []
+        self.payments = []
+        self.booked_nano = Counter()
         for name in FOUNDERS:
             self.ledger.open_books(name)
 
@@ -52,7 +58,7 @@ class Members(RuleBasedStateMachine):
 
     @precondition(lambda self: len(self.ledger.members()) < len(NAMES))
     @rule(place=places)
-    def admit(self, place):
+    def admit(self, place, instead_of=None):
         """Admit a newcomer or a former member, with an observer, a seat and a hold node."""
         ledger = self.ledger
         name = pick([name for name in NAMES if name not in ledger.members()], place)
@@ -61,7 +67,10 @@ class Members(RuleBasedStateMachine):
         ledger.agree(SetObservers(admission=Admission.LISTED, add=[node_id(f"{name}-observer")]))
         owners = ObserverOwners(owners={node_id(f"{name}-observer"): name})
         ledger.submit(admin(name), "governance:name_observers", owners)
-        ledger.agree(AddValidator(organisation=name, node=node, public_key=key(node), node_id=node_id(node)))
+        offer = AddValidator(
+            organisation=name, node=node, public_key=key(node), node_id=node_id(node), instead_of=instead_of
+        )
+        ledger.agree(offer)
         ledger.take(node)
         ledger.make_blocks(ledger.height + 3)
         if name not in self.known:
@@ -88,6 +97,16 @@ class Members(RuleBasedStateMachine):
         ledger.make_blocks(ledger.height + 3)
         self.follow_members()
 
+    @precondition(lambda self: len(self.ledger.members()) < len(NAMES))
+    @rule(place=places)
+    def replace(self, place):
+        """Admit a member with the seat of another, whose node follows the ledger until it is removed."""
+        leaver = self.member(place)
+        self.admit(place, instead_of=f"{leaver}-1")
+        assert observer_admitted(self.ledger.committed, node_id(f"{leaver}-1"))
+        assert self.ledger.remove(leaver).status is Status.EXECUTED
+        self.follow_members()
+
     def follow_members(self):
         """Open the next term if it is due, as each hold node does. It must have the present members."""
         if self.ledger.term_status().is_next_due:
@@ -105,6 +124,7 @@ class Members(RuleBasedStateMachine):
             assert payee not in self.ledger.members()
         else:
             assert payee in self.ledger.members()
+            self.payments.append((payer, payee, self.ledger.time_s // DAY_S))
 
     @rule(seller=places, buyer=places, books=places)
     def order(self, seller, buyer, books):
@@ -145,6 +165,37 @@ class Members(RuleBasedStateMachine):
         else:
             self.ledger.agree(BookPayment(debtor=debtor, creditor=creditor, amount_nano=amount_nano))
         assert (debtor, creditor) not in self.ledger.debts()
+
+    @precondition(lambda self: self.payments)
+    @rule(place=places, share=st.sampled_from([1, 2]))
+    def book_invoice(self, place, share):
+        """Book all or half of a day's lines, twice. The debt falls by what is new, and only once."""
+        ledger = self.ledger
+        debtor, creditor, day = pick(self.payments, place)
+        if creditor not in ledger.members():
+            return
+        self.wait(DAY_S, is_delivered=False)
+        days = DebtDays(debtor=debtor, creditor=creditor, from_day=day, until_day=day + 1)
+
+        def read():
+            return ledger.evaluate(bank(creditor), "accounts:read_debt_statement", days, DebtStatement)
+
+        def book(paid_nano):
+            paid = BookDebtInvoice(debtor=debtor, from_day=day, until_day=day + 1, paid_nano=paid_nano)
+            ledger.submit(bank(creditor), "accounts:book_debt_invoice", paid)
+
+        before = read()
+        lines_nano = sum(line.amount_nano for line in before.lines if is_invoiced(line))
+        with pytest.raises(LessOwed):
+            book(max(lines_nano, 0) + 1)
+        paid_nano = lines_nano // share
+        if paid_nano <= 0:
+            return
+        book(paid_nano)
+        book(paid_nano)
+        new_nano = max(paid_nano - self.booked_nano[days], 0)
+        self.booked_nano[days] += new_nano
+        assert read().now_nano == before.now_nano - new_nano
 
     @invariant()
     def money_and_debts_add_up(self):

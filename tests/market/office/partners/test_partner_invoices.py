@@ -312,7 +312,7 @@ async def test_the_console_and_the_command_write_documents_that_an_invoice_run_p
             page = browser.post(
                 "/console/utilities/invoice", data=form | {"write": ""}, follow_redirects=True
             )
-            assert "Document 1 has 15.18" in text_of(page)
+            assert "Document 1 is for 15.18" in text_of(page)
             assert browser.post("/console/utilities/invoice", data=form | {"write": ""}).status_code == 422
             assert "is still open" in browser.post("/console/utilities", data=form | {"amount": "1"}).text
             assert browser.get("/office/homes/partner-east").location == "/office/accounts/partner-east"
