@@ -12,7 +12,7 @@ from flask import current_app
 
 from market.local_time import local_time
 from market.portal.language import gettext, locale
-from market.tariffs.invoice_lines import NANO_PER_CENT, cents_adding_up
+from market.tariffs.invoice_lines import NANO_PER_CENT, cents_adding_up, to_cents
 from market.tariffs.invoice_share import InvoiceShare
 from market.units import NANO, WH_PER_KWH
 
@@ -45,7 +45,7 @@ def the_place() -> Locality:
 
 def money(nano: int) -> str:
     """Return an amount, such as 1.24 €."""
-    return _money(round(nano / NANO, 2) + 0.0, the_place().currency, locale())
+    return _money(_cents(nano), the_place().currency, locale())
 
 
 def amount(nano: int) -> str:
@@ -55,12 +55,12 @@ def amount(nano: int) -> str:
 
 def is_income(nano: int) -> bool:
     """Tell whether the home receives an amount, after rounding to cents."""
-    return round(nano / NANO, 2) < 0
+    return _cents(nano) < 0
 
 
 def is_nothing(nano: int) -> bool:
     """Tell whether an amount rounds to 0.00."""
-    return not round(nano / NANO, 2)
+    return not _cents(nano)
 
 
 def as_shown(nano: int) -> int:
@@ -73,14 +73,9 @@ def adding_up(parts_nano: Sequence[int], total_nano: int) -> list[int]:
 
     If they are not the parts of that total, they add up to their own rounded sum.
     """
-    if abs(sum(parts_nano) - total_nano) >= NANO_PER_CENT:
+    if abs(sum(parts_nano) - total_nano) > NANO_PER_CENT:
         total_nano = sum(parts_nano)
     return [cents * NANO_PER_CENT for cents in cents_adding_up(parts_nano, _cents(total_nano))]
-
-
-def adding_up_beside(alone_nano: int, parts_nano: Sequence[int], total_nano: int) -> list[int]:
-    """Round a total's other parts, beside one that keeps its own rounding because pages show it alone."""
-    return adding_up(parts_nano, as_shown(total_nano) - as_shown(alone_nano))
 
 
 def rounded_parts(share: InvoiceShare | None, net_nano: int, services_nano: int) -> list[int]:
@@ -292,12 +287,12 @@ WORDS: Final = (
 
 
 def _cents(nano: int) -> int:
-    return round(100 * round(nano / NANO, 2))
+    return to_cents(int(nano))  # as invoices round; a template may pass a float
 
 
 @lru_cache(CACHED)
-def _money(amount: float, currency: str, of: str) -> str:
-    return str(format_currency(amount, currency, locale=of))
+def _money(cents: int, currency: str, of: str) -> str:
+    return str(format_currency(Decimal(cents) / 100, currency, locale=of))
 
 
 @lru_cache(CACHED)

@@ -318,6 +318,22 @@ def rounded_upwards(invoice: Invoice) -> Invoice:
     return replace(earlier, income=_in_cents(invoice.income, income_cents), income_cents=income_cents)
 
 
+def with_rounded_adjustment(invoice: Invoice) -> Invoice:
+    """Round the trade adjustment by itself, as pages do, and let the other income make up the same total.
+
+    An invoice with a producer's VAT stays as it is, because that VAT follows from its rounded lines.
+    """
+    adjusting = [line for line in invoice.income if line.name in (MISSED_TRADES, COMPENSATION)]
+    if not adjusting or invoice.self_billed or not invoice.symmetric_rounding:
+        return invoice
+    adjustment_cents = to_cents(sum(line.amount_nano for line in adjusting))
+    others = [line for line in invoice.income if line not in adjusting]
+    adjusted = iter(_in_cents(adjusting, adjustment_cents))
+    rest = iter(_in_cents(others, invoice.income_cents - adjustment_cents))
+    income = tuple(next(adjusted if line in adjusting else rest) for line in invoice.income)
+    return replace(invoice, income=income)
+
+
 def with_producer_vat(invoice: Invoice, percent: Decimal | None = None) -> Invoice:
     """Return the invoice of a home that owes VAT on what it supplies; one without supplies stays as it is.
 
@@ -478,9 +494,12 @@ def _in_cents(lines: Sequence[InvoiceLine], total_cents: int) -> tuple[InvoiceLi
 
 
 def cents_adding_up(amounts_nano: Sequence[int], total_cents: int) -> list[int]:
-    """Return amounts in whole cents that add up to `total_cents`, which is their rounded sum."""
+    """Return amounts in whole cents that add up to `total_cents`, which is within a cent of their sum."""
     cents = [nano // NANO_PER_CENT for nano in amounts_nano]
     by_loss = sorted(range(len(cents)), key=lambda at: (-(amounts_nano[at] % NANO_PER_CENT), at))
-    for at in by_loss[: total_cents - sum(cents)]:
+    missing_cents = total_cents - sum(cents)
+    if missing_cents < 0 and cents:  # beside a part that was rounded by itself, from exactly half a cent
+        cents[by_loss[-1]] += missing_cents
+    for at in by_loss[: max(missing_cents, 0)]:
         cents[at] += 1
     return cents

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import date
 from enum import StrEnum
+from itertools import accumulate
 from typing import Final
 
 import msgspec
@@ -171,7 +172,11 @@ def balance_of(books: Receivables, account: str) -> AccountBalance:
 
 
 def unbacked_cents(case: Case) -> int:
-    """Return how much was paid out for a case in excess of its earnings, payments and set-offs."""
+    """Return how much was paid out for a case in excess of its earnings, payments and set-offs.
+
+    Earnings count as their documents stated them. What a later correction asks back is only an open amount.
+    """
+    totals_cents = accumulate((each.head.payment.due_cents for each in case), initial=0)
     came_cents = sum(
         each.paid_cents
         - max(each.by_hand_cents, 0)
@@ -180,7 +185,7 @@ def unbacked_cents(case: Case) -> int:
         - each.from_kept_cents
         for each in case
     )
-    return max(min(sum(each.head.payment.due_cents for each in case), 0) - came_cents, 0)
+    return max(min(totals_cents) - came_cents, 0)
 
 
 def _document(claim: Claim) -> AccountEntry:

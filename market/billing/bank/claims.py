@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from datetime import date
 from decimal import Decimal
 from enum import StrEnum
+from typing import Any
 
 import msgspec
 
@@ -43,6 +44,9 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
     expected_on : the day of the debit or payout that no statement has shown yet
     collecting_cents : the amount of that debit
     printed : its numbers in the ranges of invoices and credit notes, if there are ranges
+    after_debit_cents : the part of `set_off_cents` that a debit collects anyway, and that is paid back then
+    corrected_by, replaced_by : its latest correction; and its latest reissue, or its cancellation
+    pay_with : a later document that states what is left to pay; this one's payment code is then outdated
     """
 
     number: int
@@ -60,6 +64,10 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
     written_off_cents: int = 0
     collecting_cents: int = 0
     printed: str | msgspec.UnsetType = msgspec.UNSET
+    after_debit_cents: int = 0
+    corrected_by: int | None = None
+    replaced_by: int | None = None
+    pay_with: int | None = None
 
 
 class _Party(msgspec.Struct, frozen=True):
@@ -95,12 +103,17 @@ class _Extras(msgspec.Struct, frozen=True):
     statement: PartnerMonth | None = None
 
 
+class _Remainder(msgspec.Struct, frozen=True):
+    number: int = 0
+
+
 class _Balance(msgspec.Struct, frozen=True):
     joined_homes: tuple[str, ...] = ()
     last_number: int = 0
     paid_to_date_cents: int = 0
     written_off_to_date_cents: int = 0
     fixed_set_offs: dict[str, int] = {}
+    remainder: _Remainder | msgspec.UnsetType = msgspec.UNSET
 
 
 class InvoiceHead(msgspec.Struct, frozen=True):
@@ -121,6 +134,7 @@ class InvoiceHead(msgspec.Struct, frozen=True):
     special: _Extras | msgspec.UnsetType = msgspec.UNSET
     numbers: PrintedNumbers | msgspec.UnsetType = msgspec.UNSET
     balance: _Balance | msgspec.UnsetType = msgspec.UNSET
+    billed_by: Any = None  # as in `IssuedInvoice`; `msgspec.convert` refuses an unset value for a dict
 
     def with_fixed_set_offs(self, cents: dict[str, int]) -> "InvoiceHead":
         """Return the head of a new document, which has no balance yet, with the set-offs that it fixes."""
@@ -172,6 +186,8 @@ class Claim:
     across_cents : the part of the set-off that is with other cases
     from_kept_cents : the part of the set-off that a credit note has left in the home's account on the ledger
     rests_on_mark : the clerk has marked an invoice of its case as paid, which no bank has confirmed
+    after_debit_cents, corrected_by, replaced_by : as in `OpenItem`
+    restated_in : the latest document that states what was left to pay of this one
     known_until : if a lost machine may have ordered its payment, the last document at the time of the restore
     """
 
@@ -194,6 +210,10 @@ class Claim:
     written_off_cents: int = 0
     rests_on_mark: bool = False
     known_until: int | None = None
+    after_debit_cents: int = 0
+    corrected_by: int | None = None
+    replaced_by: int | None = None
+    restated_in: int | None = None
 
     def is_held_against(self, other: "Claim") -> bool:
         """Tell whether a restore holds this invoice's payment, and the other document is newer than that."""
@@ -298,6 +318,10 @@ class Claim:
             written_off_cents=self.written_off_cents,
             collecting_cents=self.collecting_cents,
             printed=head.numbers.text if head.numbers else msgspec.UNSET,
+            after_debit_cents=self.after_debit_cents,
+            corrected_by=self.corrected_by,
+            replaced_by=self.replaced_by,
+            pay_with=self.restated_in if self.open_cents > self.collecting_cents else None,
         )
 
     def _state(self) -> State:

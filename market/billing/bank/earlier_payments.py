@@ -41,18 +41,13 @@ def remainder_of(
 
 def pending_debit_of(books: Receivables, own: Claim) -> PendingDebit | UnsetType:
     """Return the debits against which a new credit is set off, although the bank collects them in full."""
-    case = books.case_of(own.head.number)
-    debits = [claim for claim in case if claim.collecting_cents > max(claim.open_cents, 0)]
-    waiting_cents = sum(claim.collecting_cents - max(claim.open_cents, 0) for claim in debits)
-    # Older credits pay the other debts first, so it is the newest credits that wait.
-    later_cents = sum(max(-claim.set_off_cents, 0) for claim in case if claim.head.number > own.head.number)
-    refund_cents = min(-own.set_off_cents, waiting_cents - later_cents)
-    if refund_cents <= 0:
+    if own.after_debit_cents >= 0:
         return UNSET
+    debits = [claim for claim in books.case_of(own.head.number) if claim.after_debit_cents > 0]
     return PendingDebit(
         cents=sum(claim.collecting_cents for claim in debits),
         day=max(claim.orders[-1].day for claim in debits),
-        refund_cents=refund_cents,
+        refund_cents=-own.after_debit_cents,
     )
 
 

@@ -20,6 +20,7 @@ from market.billing.bank.journal import Decision, Journal, Movement, Received, r
 from market.billing.bank.order_lookup import orders_since
 from market.billing.bank.orders import Order, read_orders
 from market.billing.bank.set_off import set_off
+from market.billing.bank.successors import note_successors
 from market.billing.bank.waiting import read_waiting
 from market.billing.bills.key import damaged_invoice
 from market.billing.index import IN_LIST, Index, ask_index
@@ -109,6 +110,8 @@ class Receivables:
             else:
                 self.claims[event.number].waived.append((day, event))
         self._set_off(self.cases)
+        for account in self.cases:
+            note_successors(self.cases_of(account))
 
     def assume(self, orders: Iterable[Order]) -> None:
         """Count orders that are not in a bank file yet, for a preview."""

@@ -43,6 +43,8 @@ def set_off(
     _across(sorted((each for each in chosen if each.open_cents), key=lambda each: each.head.number))
     for claim, cents in zip(chosen, before, strict=True):
         claim.across_cents += claim.set_off_cents - cents
+    for case in cases:
+        _note_debits(case)
 
 
 def fixed_set_offs(claims: Iterable[Claim]) -> dict[str, int]:
@@ -102,6 +104,18 @@ def _within(case: Case, kept_cents: int) -> int:
         each.written_off_cents = max(min(each.waived_cents, each.open_cents), 0)
         each.rests_on_mark = is_marked
     return sum(taken)
+
+
+def _note_debits(case: Case) -> None:
+    """Note which set-offs only wait for a direct debit, which the bank collects in full."""
+    for claim in case:
+        claim.after_debit_cents = max(claim.collecting_cents - max(claim.open_cents, 0), 0)
+    waiting_cents = sum(claim.after_debit_cents for claim in case)
+    # Older credits pay the other debts first, so it is the newest credits that wait.
+    newest_first = case[::-1]
+    used_cents = [-claim.set_off_cents for claim in newest_first]
+    for claim, cents in zip(newest_first, _shares(waiting_cents, used_cents), strict=True):
+        claim.after_debit_cents -= cents
 
 
 def _across(claims: Sequence[Claim]) -> None:

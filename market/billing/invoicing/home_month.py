@@ -137,6 +137,11 @@ class DayFigures(Record, frozen=True, kw_only=True):
         """The net and the two-way energy; a correction of either register changes one of them."""
         return self.metered_wh, self.two_way_wh or 0
 
+    @property
+    def flows_wh(self) -> tuple[int, int, int, int]:
+        """The energy from and to neighbours, and from and to the utility."""
+        return self.from_neighbours_wh, self.to_neighbours_wh, self.from_utility_wh, self.to_utility_wh
+
 
 def trades_of(days: Sequence[DayFigures]) -> TradeTotals:
     """Return the traded energy of some days."""

@@ -18,6 +18,7 @@ from market.billing.invoicing.meter_section import Metered, MeterShare
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy
 from market.billing.invoicing.payment import InvoicePayment
 from market.billing.invoicing.trade_figures import BookedTrades
+from market.tariffs.home_choices import TariffChoice
 from market.tariffs.invoice_lines import Invoice
 
 
@@ -189,6 +190,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     other_meters : set from format 7 on if it has shares of common or further meters
     changed_meters : in a correction, the labels of the other meters whose readings or weights have changed
     corrects_price : set in a correction that follows from a corrected price
+    former_tariffs : from format 11 on, set in a correction whose customer had other tariffs before
     late_days : set from format 9 on if days have changed after the ledger's deadline
     neighbours : set from format 9 on if the home's own meter had energy from or to neighbours
     billed_by : in a correction, by month such as 2026-03, the documents whose amounts make `before_cents`;
@@ -225,6 +227,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     other_meters: tuple[MeterShare, ...] | UnsetType = UNSET
     changed_meters: tuple[str, ...] | UnsetType = UNSET
     corrects_price: bool | UnsetType = UNSET
+    former_tariffs: tuple[TariffChoice, ...] | UnsetType = UNSET
     late_days: tuple[date, ...] | UnsetType = UNSET
     neighbours: NeighbourEnergy | UnsetType = UNSET
     billed_by: dict[str, tuple[int, ...]] | UnsetType = UNSET
@@ -245,6 +248,12 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         return self.balance.pay_cents if self.balance and due_cents else due_cents
 
     @property
+    def refund_cents(self) -> int:
+        """The part of its credit that is paid out once the debit of an earlier document has arrived."""
+        debit = self.balance.pending_debit if self.balance else None
+        return debit.refund_cents if debit else 0
+
+    @property
     def headline_cents(self) -> int:
         """The amount to show first: `pay_cents`, or if that is 0, what becomes of earlier documents."""
         balance = self.balance
@@ -252,9 +261,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
             return self.pay_cents
         if balance.remainder:
             return balance.remainder.cents
-        if balance.pending_debit and not balance.earlier_open_cents:
-            return -balance.pending_debit.refund_cents
-        return balance.earlier_open_cents
+        return balance.earlier_open_cents or -self.refund_cents
 
     @property
     def transfer_rest(self) -> Remainder | None:

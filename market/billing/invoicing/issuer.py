@@ -43,7 +43,7 @@ from market.billing.invoicing.late_amounts import (
     with_late_readings,
 )
 from market.billing.invoicing.meter_section import MetersOf, metered_of
-from market.billing.invoicing.meter_shares import MeterShares, with_reasons
+from market.billing.invoicing.meter_shares import MeterShares
 from market.billing.invoicing.months import Month, bill_home, days_of, months_later
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy
 from market.billing.invoicing.new_invoice import MonthFigures
@@ -59,6 +59,7 @@ from market.billing.invoicing.other_documents import (
 )
 from market.billing.invoicing.payment import InvoicePayment, split_payment, whole_payment
 from market.billing.invoicing.ranges import NumberRanges
+from market.billing.invoicing.reasons import with_reasons
 from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.billing.invoicing.shared_fees import FeeShares, member_days, with_same_shares
 from market.billing.invoicing.split_invoice import metered_by_split
@@ -66,7 +67,12 @@ from market.billing.invoicing.terms import InvoiceTerms
 from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.vat import charged_percent, credited_percent, is_taxed_otherwise
 from market.tariffs.choices import chosen
-from market.tariffs.invoice_lines import NANO_PER_CENT, rounded_upwards, with_producer_vat
+from market.tariffs.invoice_lines import (
+    NANO_PER_CENT,
+    rounded_upwards,
+    with_producer_vat,
+    with_rounded_adjustment,
+)
 from market.tariffs.invoice_share import VatRates
 from market.tariffs.tariff import Tariff
 from wattloom.messages import Text
@@ -499,7 +505,7 @@ class Issuer:
             utility=self._customers.utility,
             customer=customer,
             tariff=tariff.name,
-            invoice=with_fixed_prices(figures),
+            invoice=with_rounded_adjustment(with_fixed_prices(figures)),
             alone_cents=alone_cents + figures.reconciliation.settled_nano // NANO_PER_CENT,
             rebate_nano=figures.rebate_nano,
             reconciliation=figures.reconciliation,

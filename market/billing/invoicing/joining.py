@@ -45,6 +45,7 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
     if last.by_official_split:  # its values are finer than 1 Wh, so rounded months need not add up
         energy_wh = {"drawn_wh": _shared_wh(invoice.charges), "fed_in_wh": _shared_wh(invoice.income)}
     changed_meters = dict.fromkeys(label for month in months for label in month.changed_meters or ())
+    former_tariffs = [month.former_tariffs for month in months if month.former_tariffs is not UNSET]
     neighbours = [month.neighbours for month in months if month.neighbours]
     return replace(
         last,
@@ -64,6 +65,7 @@ def join_months(months: Sequence[IssuedInvoice]) -> IssuedInvoice:
         other_meters=tuple(share for month in months for share in month.other_meters or ()) or UNSET,
         changed_meters=tuple(changed_meters) or UNSET,
         corrects_price=any(month.corrects_price for month in months) or UNSET,
+        former_tariffs=former_tariffs[0] if former_tariffs else UNSET,
         late_days=tuple(day for month in months for day in month.late_days or ()) or UNSET,
         neighbours=NeighbourEnergy.summed(neighbours) if neighbours else UNSET,
         special=Special(months=tuple(map(MonthPart.of, months))),

@@ -11,16 +11,12 @@ from datetime import date
 from decimal import Decimal
 from fractions import Fraction
 
-import msgspec
-
 from market.billing.customers import Customer
 from market.billing.invoicing.fixed_prices import with_fixed_prices
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone, with_changed_invoice
-from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_section import MeterShare, MetersOf, metered_of
 from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.months import Month, on_days
-from market.tariffs.home_choices import choices_between
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,
     Invoice,
@@ -122,42 +118,6 @@ class MeterShares:
             income_alone=self.income_alone[home],
         )
         return with_changed_invoice(month, invoice, "other_meters_nano")
-
-
-def with_reasons(correction: IssuedInvoice, before: IssuedInvoice, month: date) -> IssuedInvoice:
-    """Return a month's correction with the reasons that its own days do not show."""
-    old = before.shares_in(month)
-    new = correction.shares_in(month)
-    if old:
-        changed = {home for home, _, _ in _energies(old) ^ _energies(new)}
-    else:  # up to format 6, a document has only the lines
-        changed = {
-            share.home
-            for share in new
-            if _quantities(before, share.home) != _quantities(correction, share.home)
-        }
-    labels = {share.home: share.label for share in (*old, *new) if share.home in changed}
-    is_repriced = before.reconciliation.corrected_nano != correction.reconciliation.corrected_nano
-    old_choices, new_choices = (
-        choices_between(each.customer.tariffs, correction.first, correction.last)
-        for each in (before, correction)
-    )
-    is_repriced |= old_choices != new_choices
-    return msgspec.structs.replace(
-        correction,
-        changed_meters=tuple(labels.values()) or msgspec.UNSET,
-        corrects_price=is_repriced or msgspec.UNSET,
-    )
-
-
-def _energies(shares: Sequence[MeterShare]) -> set[tuple[str, int, int]]:
-    return {(share.home, share.drawn_wh, share.fed_in_wh) for share in shares}
-
-
-def _quantities(issued: IssuedInvoice, meter: str) -> list[Decimal]:
-    return [
-        line.quantity for line in (*issued.invoice.charges, *issued.invoice.income) if line.meter == meter
-    ]
 
 
 def _without_fees(month: Month, invoice: Invoice) -> Invoice:

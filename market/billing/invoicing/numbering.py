@@ -34,9 +34,9 @@ from wattloom.messages import Message, system_reason
 REMINDERS: Final = "reminders"
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
 
-INVOICES_FOLDER: Final = FolderFormat("invoices", version=10)
+INVOICES_FOLDER: Final = FolderFormat("invoices", version=11)
 """The format of the invoice folder. Earlier releases must refuse it: they would ignore the `Gap` of format 2,
-could not read the invoices of formats 3 and 5 to 8, would demand amounts that format 4 has set off or
+could not read the invoices of formats 3, 5 to 8 and 11, would demand amounts that format 4 has set off or
 written off, and would correct the rounding of format 9 and the late corrections of format 10.
 """
 

@@ -63,7 +63,7 @@ def draw_account(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
     for name, cents in rows:
         paper.row((name, words.cents(cents)), *AMOUNTS)
     closing = words.say("Balance in your favour") if balance.closing_cents < 0 else words.say("Balance")
-    paper.row((closing, words.money(balance.closing_cents)), *AMOUNTS, bold=True, ruled=True)
+    paper.row((closing, words.money(abs(balance.closing_cents))), *AMOUNTS, bold=True, ruled=True)
     if notes:
         paper.note(notes)
 

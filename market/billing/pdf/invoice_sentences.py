@@ -4,9 +4,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from market.billing.bank import sepa
-from market.billing.invoicing.home_month import DayFigures
+from market.billing.invoicing.home_month import MAX_ROUNDING_NANO, DayFigures
 from market.billing.invoicing.invoice_balance import Remainder
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
+from market.billing.pdf.correction_reasons import reason_sentences
 from market.billing.pdf.invoice_kinds import TITLES, special_payment, states_vat
 from market.billing.pdf.invoice_lead import debit_sentences
 from market.billing.pdf.invoice_private_trades import private_sentences, total_with_purses_cents
@@ -161,7 +162,7 @@ def _remainder_payment(issued: IssuedInvoice, rest: Remainder, words: Wording) -
 def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     """Return the sentences on the rebate, earnings from grid services, and the cost at the tariff alone."""
     sentences = []
-    if rebate_cents := issued.invoice.rounded_cents(issued.rebate_nano or 0):
+    if rebate_cents := _stated_rebate_cents(issued):
         rebate = words.money(rebate_cents)
         if states_vat(issued):
             rebate = words.say("%(amount)s, before VAT", amount=rebate)
@@ -194,6 +195,19 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     ):
         sentences.append(words.say("Each amount is rounded to cents by itself."))
     return sentences
+
+
+def _stated_rebate_cents(issued: IssuedInvoice) -> int:
+    """Return the rebate; 0 if it is the first page's saving again, from which only rounding sets it apart."""
+    rebate_cents = issued.invoice.rounded_cents(issued.rebate_nano or 0)
+    total_cents = total_with_purses_cents(issued.invoice)
+    if not issued.neighbours or total_cents is None or total_cents == issued.alone_cents:
+        return rebate_cents
+    if issued.invoice.vat_cents and issued.neighbours.bought.energy_wh:  # the saving includes VAT
+        return rebate_cents
+    off_cents = abs(issued.alone_cents - total_cents - rebate_cents)
+    rounding_cents = to_cents(MAX_ROUNDING_NANO) * max(len(issued.extras.months), 1)
+    return 0 if 0 < off_cents <= rounding_cents else rebate_cents
 
 
 def _after_tariff_alone(issued: IssuedInvoice, more_cents: int, words: Wording) -> Iterator[str]:
@@ -326,15 +340,7 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             if states_vat(issued) or issued.invoice.self_billed
             else words.say("It states the period anew, and replaces what was stated before.")
         )
-    if issued.corrects_price:
-        yield words.say("A price for this period has been corrected.")
-    for label in issued.changed_meters or ():
-        yield words.say("%(meter)s: the readings or your share have changed.", meter=label)
-    now, earlier = ({each.day for each in days} for days in (issued.days, issued.before_days))
-    if days := words.days(earlier - now):
-        yield words.say("Days taken off: %(days)s", days=days)
-    if days := words.days(now - earlier):
-        yield words.say("Days added: %(days)s", days=days)
+    yield from reason_sentences(issued, words)
     changed = list(issued.changed_days())
     read = [(before, after) for before, after in changed if before.reading != after.reading]
     for before, after in read[:MAX_DAYS]:
@@ -344,12 +350,11 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
             yield _changed_reading(before, after, words, has_direction=issued.format >= NAMES_DIRECTIONS)
     if days := words.days(after.day for _, after in read[MAX_DAYS:]):
         yield words.say("More days with other readings: %(days)s", days=days)
-    if days := words.days(after.day for before, after in changed if before.reading == after.reading):
-        yield (
-            words.say("Other prices, or other times of the shared energy: %(days)s", days=days)
-            if issued.by_official_split
-            else words.say("Other amounts of energy from or to neighbours: %(days)s", days=days)
-        )
+    others = [(before, after) for before, after in changed if before.reading == after.reading]
+    if issued.by_official_split and (days := words.days(after.day for _, after in others)):
+        yield words.say("Other prices, or other times of the shared energy: %(days)s", days=days)
+    elif days := words.days(after.day for before, after in others if before.flows_wh != after.flows_wh):
+        yield words.say("Other amounts of energy from or to neighbours: %(days)s", days=days)
 
 
 def _changed_reading(before: DayFigures, after: DayFigures, words: Wording, *, has_direction: bool) -> str:

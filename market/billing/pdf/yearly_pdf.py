@@ -103,7 +103,7 @@ def _draw_account(page: Letter, statement: YearlyStatement, words: Wording) -> N
         page.row((day, name, words.cents(entry.cents), words.cents(balance_cents)), *ENTRIES)
     closing = words.say("Balance in your favour") if balance_cents < 0 else words.say("Balance")
     page.row(
-        (words.short_span(last, last), closing, "", words.money(balance_cents)),
+        (words.short_span(last, last), closing, "", words.money(abs(balance_cents))),
         *ENTRIES,
         bold=True,
         ruled=True,

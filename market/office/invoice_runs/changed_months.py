@@ -37,13 +37,16 @@ def note_invoiced(town: Town, records: Records, through: date) -> None:
     files.replace(town.path / NOTE, msgspec.json.encode(_hashes(town, records, months)), mode=files.PRIVATE)
 
 
-def changed_months(town: Town, records: Records) -> list[date]:
-    """Return the first days of the months that the next run may correct. May raise `BillingError`."""
+def changed_months(town: Town, records: Records, *, only: date | None = None) -> list[date]:
+    """Return the first days of the months that the next run may correct, or check `only` one of them.
+
+    May raise `BillingError`.
+    """
     try:
         noted = msgspec.json.decode((town.path / NOTE).read_bytes(), type=dict[date, str])
     except (OSError, msgspec.DecodeError):  # the next run or preview writes it again
         return []
-    now = _hashes(town, records, sorted(noted))
+    now = _hashes(town, records, sorted(month for month in noted if only in (None, month)))
     return [month for month, digest in now.items() if digest != noted[month]]
 
 

@@ -4,11 +4,13 @@ import secrets
 from collections import Counter
 from contextlib import suppress
 from datetime import date
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Self
 
 import msgspec
+from msgspec.structs import replace
 
 from identity import files
+from market.billing.bank.claims import OpenItem
 from market.billing.bank.sepa import PaymentWay, way_of
 from market.billing.bills.key import BillingError, damaged_file
 from market.billing.index import stamp_of
@@ -30,12 +32,15 @@ CHANGED: Final = "changed"
 class Document(msgspec.Struct, frozen=True, kw_only=True):
     """The summary of an invoice or a correction; amounts are positive where the home pays.
 
+    The family's pages, the console, the commands and the API all take a document's amounts from here.
+
     Fields
     ------
     month, last_month : the first day of its month; and of its last, if it has several
     asked_cents, due_cents : the amount that it adds to earlier invoices, and the part of it that is due
         through the bank before any set-off
     pay_cents, way : the amount to pay after set-off, and how it is paid; None in reports of earlier releases
+    refund_cents : the part of a credit that is paid out only after the debit of an earlier document
     differences_cents : the part of `asked_cents` that corrects earlier months
     tariff_days : how many of its days are billed by the tariff, without sharing
     cancels : the document that a cancellation takes back, or a reissue replaces
@@ -59,6 +64,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     pay_cents: int | None = None
     way: PaymentWay | None = None
     corrected: list[int] | msgspec.UnsetType = msgspec.UNSET
+    refund_cents: int = 0
 
     @classmethod
     def of(cls, issued: IssuedInvoice) -> "Document":
@@ -80,12 +86,34 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
             pay_cents=issued.pay_cents,
             way=way_of(issued),
             corrected=issued.corrected_numbers if issued.billed_by else msgspec.UNSET,
+            refund_cents=issued.refund_cents,
         )
+
+    def as_it_stands(self, item: OpenItem | None) -> Self:
+        """Return it with today's set-off, which later documents, payments and returns may have changed."""
+        if item is None:
+            return self
+        set_off_cents = item.set_off_cents - max(item.after_debit_cents, 0)
+        if set_off_cents * self.due_cents <= 0:  # an overpayment that pays other invoices is not its own
+            set_off_cents = 0
+        refund_cents = max(-item.after_debit_cents, 0) if self.due_cents < 0 else 0
+        return replace(self, pay_cents=self.due_cents - set_off_cents, refund_cents=refund_cents)
 
     @property
     def by_bank_cents(self) -> int:
-        """The amount paid through the bank: `pay_cents` if the report has it, else `due_cents`."""
-        return self.due_cents if self.pay_cents is None else self.pay_cents
+        """The amount that is paid through the bank, at once or after a debit."""
+        pay_cents = self.due_cents if self.pay_cents is None else self.pay_cents
+        return pay_cents - self.refund_cents
+
+    @property
+    def set_off_cents(self) -> int:
+        """The part of its amount that is set off against other documents."""
+        return self.due_cents - self.by_bank_cents
+
+    @property
+    def kept_cents(self) -> int:
+        """The earnings that stay in the home's account; negative if earlier ones pay for this invoice."""
+        return self.due_cents - self.asked_cents if self.kind is DocumentKind.INVOICE else 0
 
     @property
     def is_correction(self) -> bool:
@@ -202,7 +230,12 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
 
     def cents_by(self, way: str) -> int:
         """Return the part of these sums that is paid in one `PaymentWay`, without its sign."""
-        return sum(abs(each.by_bank_cents) for each in self.invoices if each.way == way)
+        return sum(abs(each.by_bank_cents + each.refund_cents) for each in self.invoices if each.way == way)
+
+    @property
+    def after_debits_cents(self) -> int:
+        """The part of `to_pay_out_cents` that waits for the debits of earlier documents."""
+        return sum(each.refund_cents for each in self.invoices)
 
     def counts_by_month(self) -> list[Message]:
         """Return the number of invoices and corrections of each month that has any."""

@@ -14,7 +14,7 @@ from flask import g
 
 from chaincode.api import Int64Array
 from market.portal.context import the_portal
-from market.portal.formats import as_cents, cent_sign
+from market.portal.formats import as_cents, as_shown, cent_sign
 from market.portal.language import gettext, locale, with_local_day
 from market.read_model.indexer import PARTY, batched_orders
 from market.read_model.search import IndexEntry
@@ -148,7 +148,7 @@ def is_party(value: object) -> bool:
 
 def cents(nano: int) -> str:
     """Format an amount in nano with its currency, rounded to cents."""
-    rounded = Decimal(nano).scaleb(-9).quantize(Decimal("0.01")) + 0
+    rounded = Decimal(as_shown(nano)).scaleb(-9)
     return f"{format_decimal(rounded, '#,##0.00', locale=locale())} {_currency()}".strip()
 
 

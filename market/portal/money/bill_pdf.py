@@ -8,9 +8,9 @@ from flask import Blueprint, Response, abort
 
 from market.portal.answers import download
 from market.portal.context import own_household, the_portal
-from market.portal.formats import adding_up_beside, amount, clock, money
+from market.portal.formats import amount, clock, money
 from market.portal.language import gettext, language, locale
-from market.portal.money.bill_rows import listed_lines
+from market.portal.money.bill_rows import listed_lines, rounded_as_on_invoice
 from market.portal.money.home_bills import BillLine, TradeKind, day_bill
 from market.portal.money.page import date_of_address, exact_energy, line_name, line_price, two_way_notes
 from market.portal.money.private_notes import private_notes
@@ -48,7 +48,8 @@ def day_as_pdf(day: str) -> Response:
     adjustment = bill_adjustment(bill)
     listed = listed_lines(bill)
     adjustment_nano = adjustment.amount_nano if adjustment else 0
-    shown = adding_up_beside(adjustment_nano, [line.amount_nano for line in listed], bill.total_nano)
+    parts = [(line.amount_nano, line.energy_wh <= 0) for line in listed]
+    shown = rounded_as_on_invoice(parts, adjustment_nano, bill.total_nano)
     lines = [("", *heads), *(_row("", line, nano) for line, nano in zip(listed, shown, strict=True))]
     if adjustment and adjustment.parts:
         lines.append(("", adjustment.name, "", "", amount(adjustment.amount_nano)))

@@ -1,8 +1,9 @@
 """The rows of a day's bill on its page. They include VAT, and add up to what the day adds to the invoice."""
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
-from market.portal.formats import adding_up_beside, as_shown, short_price
+from market.portal.formats import adding_up, as_shown, short_price
 from market.portal.language import gettext
 from market.portal.money.home_bills import ADJUSTING, BillLine, DayBill, TradeKind
 from market.tariffs.invoice_lines import NANO_PER_CENT
@@ -19,6 +20,12 @@ class BillRow(NamedTuple):
     price: str = ""
     state: str = ""
     is_adjustment: bool = False
+    is_service: bool = False
+
+    @property
+    def is_income(self) -> bool:
+        """Whether an invoice has it among its income, and not among its charges."""
+        return self.line.energy_wh <= 0 if self.line else self.is_service
 
 
 def listed_lines(bill: DayBill) -> list[BillLine]:
@@ -34,7 +41,7 @@ def bill_rows(bill: DayBill, rates: VatRates) -> list[BillRow]:
         rows.append(BillRow("market", gettext("Trade adjustment"), adjustment_nano, is_adjustment=True))
     if bill.services_nano:
         services_nano = bill.services_nano - rates.on_services(-bill.services_nano)
-        rows.append(BillRow("grid", gettext("Services to the grid"), services_nano))
+        rows.append(BillRow("grid", gettext("Services to the grid"), services_nano, is_service=True))
     total_nano = sum(row.amount_nano for row in rows)
     if share := bill.on_invoice:
         fixed_nano = round(share.fixed_nano * (1 + rates.bought))
@@ -44,14 +51,30 @@ def bill_rows(bill: DayBill, rates: VatRates) -> list[BillRow]:
             title = gettext("Drawn and fed in") if bill.two_way_wh else gettext("Other charges")
             rows.append(BillRow("receipt", title, rest_nano))
         total_nano = share.total_nano
-    others = [row.amount_nano for row in rows if not row.is_adjustment]
-    rounded = iter(adding_up_beside(adjustment_nano, others, total_nano))
+    others = [(row.amount_nano, row.is_income) for row in rows if not row.is_adjustment]
+    rounded = iter(rounded_as_on_invoice(others, adjustment_nano, total_nano))
     shown = [as_shown(adjustment_nano) if row.is_adjustment else next(rounded) for row in rows]
     return [
         row._replace(amount_nano=nano)
         for row, nano in zip(rows, shown, strict=True)
         if nano or (row.line and row.line.way in (TradeKind.PRIVATE, TradeKind.AGREED))
     ]
+
+
+def rounded_as_on_invoice(
+    parts: Sequence[tuple[int, bool]], adjustment_nano: int, total_nano: int
+) -> list[int]:
+    """Round a bill's parts, each with whether it is income, so that they and the adjustment make the total.
+
+    As on an invoice, the trade adjustment is rounded by itself, and so is the sum of all income. A cent that
+    is left then goes to the same line in both.
+    """
+    income = [nano for nano, is_income in parts if is_income]
+    charges = [nano for nano, is_income in parts if not is_income]
+    income_nano = as_shown(sum(income) + adjustment_nano)
+    income_shown = iter(adding_up(income, income_nano - as_shown(adjustment_nano)))
+    charges_shown = iter(adding_up(charges, as_shown(total_nano) - income_nano))
+    return [next(income_shown if is_income else charges_shown) for _, is_income in parts]
 
 
 def _row(line: BillLine, rates: VatRates) -> BillRow:

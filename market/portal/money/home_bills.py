@@ -185,13 +185,15 @@ class MonthWithRebate(MonthBill, frozen=True, kw_only=True):
 
     `services_nano` is what its services to the grid cost, beside the total; negative: they have earned.
     `on_invoice` is what its billed days add to the invoice; None while a bill is being corrected.
-    `trading_gain_nano` is the sum of its bills' figures.
+    `trading_gain_nano` is the sum of its bills' figures. It `awaits_correction` if prices, readings or terms
+    have changed since its invoice.
     """
 
     rebate_nano: int | None
     services_nano: int = 0
     on_invoice: InvoiceShare | None = None
     trading_gain_nano: int | None = None
+    awaits_correction: bool = False
 
 
 class Recomputed(NamedTuple):

@@ -5,6 +5,7 @@ import io
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from datetime import date, timedelta
 from itertools import groupby
 from pathlib import Path
@@ -19,13 +20,16 @@ from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from market.billing.bank.account import WORDS, AccountEntry, AccountStatement
-from market.billing.bank.items import OpenItem, open_items
+from market.billing.bills.key import BillingError
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.documents import invoices_of
-from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
+from market.billing.invoicing.home_month import MAX_ROUNDING_NANO
+from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.slot_table import price_cell
+from market.billing.pdf.invoice_private_trades import total_with_purses_cents
 from market.office.bank.deposits import home_statement, is_deposit, read_deposits
 from market.office.documents.yearly_statements import yearly_statements
+from market.office.invoice_runs.changed_months import changed_months
 from market.portal import signing
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
@@ -51,6 +55,7 @@ from market.portal.money.home_bills import (
     with_rebate,
 )
 from market.portal.money.hourly_energy import hourly_energy
+from market.portal.money.invoice_list import ListedInvoice, listed_invoices
 from market.portal.money.netting import netted_slots
 from market.portal.money.private_notes import private_notes
 from market.portal.money.savings import Savings, gain_in, saved_in, savings_of
@@ -88,27 +93,6 @@ COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount"
 
 PRIVATE_COLUMN: Final = "private_price_per_kwh"
 """The extra last column of a download with private trades: the price already paid from purses."""
-
-
-class ListedInvoice(msgspec.Struct, frozen=True, kw_only=True):
-    """An invoice that was sent, VAT and fixed charges included; `pay_cents` is its `due_cents` after set-off.
-
-    Beside its total it asks for `differences_cents`: small corrections of earlier months. An invoice of
-    several months ends with `last_month`.
-    """
-
-    number: int
-    month: date
-    total_cents: int
-    due_cents: int
-    pay_cents: int = 0
-    due_on: date
-    is_correction: bool
-    is_self_billed: bool = False
-    payment: OpenItem | None = None
-    differences_cents: int = 0
-    kind: DocumentKind = DocumentKind.INVOICE
-    last_month: date | None = None
 
 
 class Money(msgspec.Struct, frozen=True, kw_only=True):
@@ -191,7 +175,7 @@ def money() -> PageResponse[Money]:
         latest=latest,
         saved_nano=None if saved is None else saved.saved_nano,
         months=months,
-        invoices=_invoices(household.home),
+        invoices=listed_invoices(_folder(), household.home),
         payments=[
             each
             for each in moved
@@ -204,7 +188,7 @@ def money() -> PageResponse[Money]:
         period=period,
         hours=hour_costs(portal, household, latest.days[-1].day) if latest and period == "day" else [],
         days=recent if period == "week" else [],
-        gain=_gain_in(latest.month) if latest else None,
+        gain=_gain_in(latest) if latest else None,
     )
     return show("money.html", figures, recent=recent)
 
@@ -254,16 +238,14 @@ def savings() -> PageResponse[Savings]:
 def month(month: str) -> PageResponse[MonthWithRebate]:
     """Show what each day of a month cost."""
     figures = _as_invoiced(with_rebate(the_portal(), own_household(), _month(month)))
-    has_invoice = any(each.month == figures.month for each in _invoices(own_household().home))
     by_tariff = [
         each for each in _tariff_days(own_household().home) if each.day.replace(day=1) == figures.month
     ]
-    gain = _gain_in(figures.month)
+    gain = _gain_in(figures)
     return show(
         "month.html",
         figures,
         gain=gain,
-        has_invoice=has_invoice,
         by_tariff=by_tariff,
         late_sums_nano=_late_sums_nano(figures.month),
     )
@@ -512,9 +494,22 @@ def _month(month: str) -> MonthBill:
 
 def _as_invoiced(month: MonthWithRebate) -> MonthWithRebate:
     """Return a month with its invoice's total, if it has an invoice."""
-    if standing := standing_of(invoices_of(_folder(), own_household().home), month.month):
-        return replace(month, on_invoice_nano=standing.total_cents * NANO_PER_CENT, is_invoiced=True)
-    return month
+    standing = standing_of(invoices_of(_folder(), own_household().home), month.month)
+    if standing is None:
+        return month
+    return replace(
+        month,
+        on_invoice_nano=standing.total_cents * NANO_PER_CENT,
+        is_invoiced=True,
+        awaits_correction=_awaits_correction(month.month),
+    )
+
+
+def _awaits_correction(month: date) -> bool:
+    portal = the_portal()
+    with suppress(BillingError):  # that is the clerk's to mend, and must not close a family's pages
+        return month in changed_months(portal.town, portal.records, only=month)
+    return False
 
 
 def _late_sums_nano(month: date) -> int:
@@ -539,35 +534,23 @@ def _services_by_day(moved: Iterable[AccountMovement]) -> list[DayTotal]:
     return [DayTotal(day=day, total_nano=nano) for day, nano in sorted(cost_nano.items(), reverse=True)]
 
 
-def _gain_in(month: date) -> Gain | None:
-    return gain_in(the_portal(), own_household(), month, month_end(month))
+def _gain_in(month: MonthWithRebate) -> Gain | None:
+    """Return a month's gain, with the saving that its invoice states if that still holds."""
+    gain = gain_in(the_portal(), own_household(), month.month, month_end(month.month))
+    standing = standing_of(invoices_of(_folder(), own_household().home), month.month)
+    if gain is None or standing is None or month.awaits_correction:
+        return gain
+    invoice = standing.latest
+    if (total_cents := total_with_purses_cents(invoice.invoice)) is None:
+        return gain
+    saved_nano = (invoice.alone_cents - total_cents) * NANO_PER_CENT
+    # The days lack a member's shares of other meters. Any other difference is more than rounding.
+    is_rounded = abs(saved_nano - gain.on_tariff_nano) <= MAX_ROUNDING_NANO
+    return gain.as_invoiced(saved_nano) if is_rounded or invoice.other_meters else gain
 
 
 def _folder() -> Path:
     return the_portal().town.invoices
-
-
-def _invoices(home: str) -> list[ListedInvoice]:
-    """Return the home's invoices, the latest first."""
-    issued = invoices_of(_folder(), home)
-    items = {each.number: each for each in open_items(_folder(), home)}
-    return [
-        ListedInvoice(
-            number=each.number,
-            month=each.first.replace(day=1),
-            total_cents=each.invoice.total_cents if each.months else each.asked_cents,
-            due_cents=each.payment.due_cents,
-            pay_cents=each.pay_cents,
-            due_on=each.due_on,
-            is_correction=each.corrects is not None and bool(each.months),
-            kind=each.kind,
-            last_month=each.months[-1] if len(each.months) > 1 else None,
-            is_self_billed=each.invoice.self_billed,
-            payment=items[each.number],
-            differences_cents=sum(one.total_cents for one in each.differences if each.months),
-        )
-        for each in reversed(issued)
-    ]
 
 
 def _tariff_days(home: str) -> list[DayTotal]:

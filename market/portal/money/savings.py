@@ -48,7 +48,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     trades_nano : what trades have gained beside the tariff; private ones count if their price is known
     devices_nano : estimate of what devices gained at the tariff by running otherwise, battery wear included
     earned_nano : by services to the grid, less penalties; what devices cost for them is in `devices_nano`
-    vat_nano : the VAT that the home saves besides
+    vat_nano, devices_vat_nano : the VAT that the home saves besides, and the devices' part of it
     trading_gain_nano : what trades have gained against not trading; a part of the rebate and `trades_nano`
     charge_nano, wear_nano : the costs of undelivered trades and of extra battery wear, included above
     neighbours : the energy from and to neighbours, with its prices
@@ -60,6 +60,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     devices_nano: int
     earned_nano: int = 0
     vat_nano: int = 0
+    devices_vat_nano: int = 0
     trading_gain_nano: int = 0
     charge_nano: int = msgspec.field(default=0, name="unkept_nano")
     wear_nano: int = 0
@@ -71,6 +72,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
             total_nano=self.saved_nano + self.vat_nano,
             trading_nano=self.trading_gain_nano,
             devices_nano=self.devices_nano,
+            devices_vat_nano=self.devices_vat_nano,
             charge_nano=self.charge_nano,
             wear_nano=self.wear_nano,
             earned_nano=self.earned_nano,
@@ -262,6 +264,7 @@ def _saved_on(
         trades_nano=on_bill_nano - rebate_nano,
         devices_nano=devices_nano,
         vat_nano=energy_vat_nano + devices_gross_nano - devices_nano,
+        devices_vat_nano=devices_gross_nano - devices_nano,
         charge_nano=int(slots.charge_nano.sum()),
         wear_nano=extra_wear_nano(household, readings, starts),
         neighbours=_neighbour_energy(found, starts, rates),

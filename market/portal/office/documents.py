@@ -29,6 +29,7 @@ from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext, translated
 
 bp = Blueprint("documents", __name__)
+bp.add_app_template_global(listed_of, "summary_of")
 
 
 class HomeDocumentsPage(msgspec.Struct, frozen=True, kw_only=True):

@@ -92,6 +92,7 @@ def invoices() -> PageResponse[InvoicesPage]:
     found = _found()
     page = page_of(found, size=PAGE)
     listed = read_listed(town, page.rows)
+    items = open_items_of(listed)
     rounds = read_rounds(town.path)
     figures = InvoicesPage(
         is_billing=is_asked(town.path),
@@ -104,12 +105,13 @@ def invoices() -> PageResponse[InvoicesPage]:
         page=page.number,
         pages=page.pages,
         listed=listed,
-        payments=_payments(listed),
+        payments=items if may_open("office.bank.show") else {},
     )
     answer = answers.show(
         "invoices.html",
         figures,
         billing_notes=rounds.messages or rounds.notes,
+        items=items,
         left_of=_left_of,
         most_packed=MAX_PACKED,
     )
@@ -217,8 +219,10 @@ def _job() -> Job | None:
     return job if is_today and job.after_number == last_number(portal.town.invoices) else None
 
 
-def _payments(listed: list[Listed]) -> dict[int, OpenItem]:
-    if not listed or not may_open("office.bank.show"):
+@bp.app_template_global()
+def open_items_of(listed: list[Listed]) -> dict[int, OpenItem]:
+    """Return the present state of some documents, by number."""
+    if not listed:
         return {}
     numbers = {each.number for each in listed}
     homes = {each.home for each in listed}

@@ -375,6 +375,14 @@ def test_letters_explain_other_meters_and_the_reason_for_a_correction(town, port
     assert not lacking(letter(), "A price for this period has been corrected.")
     assert "the readings" not in letter()
 
+    assert (
+        staff.post(f"/office/homes/{ANN}/move", data={"last_day": str(DAYS[0]), "save": "1"}).status_code
+        == 200
+    )
+    write(town)
+    assert not lacking(letter(), "moved out or left us, and your last day is 30 December 2024.")
+    assert "A price" not in letter()
+
 
 def test_the_overview_and_a_members_pages_follow_a_corrected_price(town, portal, staff, sign_in, monkeypatch):
     monkeypatch.setattr("market.portal.console.overview._is_ledger_away", lambda _: True)
@@ -411,6 +419,10 @@ def test_the_overview_and_a_members_pages_follow_a_corrected_price(town, portal,
 
     correct("18")
     assert overview() == (False, 1)
+    for path in ("/money", "/money/month/2024-12"):
+        page = bob.get(path).text
+        assert not lacking(page, "a correction is coming", "Not corrected yet")
+        assert "Rounding" not in page
     write(town)
     assert overview() == (True, 0)
     assert "All steps are done" not in staff.get("/console").text  # the documents are not printed
@@ -422,6 +434,7 @@ def test_the_overview_and_a_members_pages_follow_a_corrected_price(town, portal,
     for path in ("/money", "/money/month/2024-12", f"/money/day/{DAYS[0]}"):
         page = bob.get(path).text
         assert "Rounding" not in page
+        assert "a correction is coming" not in page
         assert re.search(r"at 18\.0\W+ct", page)
         assert not re.search(r"at 20\.0\W+ct", page)
 

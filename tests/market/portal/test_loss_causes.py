@@ -17,10 +17,12 @@ from market.portal.trading.trade_lines import TradeLine, with_outcomes
         ({"trading_nano": 5, "devices_nano": -10, "wear_nano": 4}, "devices"),
         ({"devices_nano": -3, "earned_nano": -10}, "penalties"),
         ({"trading_nano": 5, "devices_nano": 1}, None),
+        ({"total_nano": -6, "devices_nano": -2, "devices_vat_nano": -4, "wear_nano": 2}, "devices"),
+        ({"total_nano": -6, "devices_nano": -2, "wear_nano": 2}, None),
     ],
 )
 def test_a_day_and_a_month_name_their_dearest_part(parts, cause):
-    day = Gain(total_nano=-1, **parts)
+    day = Gain(**{"total_nano": -1} | parts)
     assert day.cause == Gain.summed([day, day]).cause == cause
 
 

@@ -15,7 +15,7 @@ from market.office.invoice_runs.report import Document
 from market.portal import charts
 from market.portal.formats import adding_up
 from market.portal.money.home_bills import month_bills
-from market.portal.money.page import ListedInvoice, payment_name
+from market.portal.money.page import payment_name
 from market.portal.people.accounts import Role
 from market.read_model.records import AccountMovement, Fact, MovementKind
 from tests.market.billing.papers import read_pdf, sample
@@ -64,13 +64,11 @@ def test_pages_lead_from_the_account_to_a_slot(sign_in, day):
     assert "from neighbours" in browser.get(f"/money/day/{day}").text
 
 
-def test_a_month_offers_to_check_its_invoice_only_once_it_has_one(sign_in, day, monkeypatch):
+def test_a_month_offers_to_check_its_invoice_only_once_it_has_one(sign_in, day, monkeypatch, tmp_path):
     browser, address = sign_in("home0002"), f"/money/month/{day:%Y-%m}"
     assert "Check this month<" in browser.get(address).text
-    sent = ListedInvoice(
-        number=1, month=day.replace(day=1), total_cents=1, due_cents=1, due_on=day, is_correction=False
-    )
-    monkeypatch.setattr("market.portal.money.page._invoices", lambda _: [sent])
+    issued = sample(tmp_path, first=day.replace(day=1), last=day)
+    monkeypatch.setattr("market.portal.money.page.invoices_of", lambda *_: [issued])
     assert "Check this month and its invoice" in browser.get(address).text
 
 
@@ -312,7 +310,6 @@ def test_an_earlier_month_has_its_invoices_total_or_else_what_it_adds(sign_in, d
     assert browser.get("/money.json").json["months"][1]["on_invoice_nano"] == with_vat_nano
     issued = sample(tmp_path, first=month, last=day)
     monkeypatch.setattr("market.portal.money.page.invoices_of", lambda *_: [issued])
-    monkeypatch.setattr("market.portal.money.page._invoices", lambda _: [])
     listed = browser.get("/money").text.partition("as invoiced")[2]
     assert cents_in(listed)[0] == issued.invoice.total_cents
 
@@ -332,7 +329,6 @@ def test_an_invoiced_month_names_what_late_readings_of_other_meters_add(
     late_days = [replace(issued.days[0], late_sums_nano=nano) for nano in late_nano]
     issued = replace(issued, days=(*issued.days, *late_days))
     monkeypatch.setattr("market.portal.money.page.invoices_of", lambda *_: [issued])
-    monkeypatch.setattr("market.portal.money.page._invoices", lambda _: [])
     page = sign_in("home0002").get(f"/money/month/{day:%Y-%m}").text
     assert "Rounding and other items" in page
     assert words in page if words else "Late readings" not in page

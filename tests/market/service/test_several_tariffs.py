@@ -145,7 +145,8 @@ def test_only_a_change_with_an_earlier_day_corrects_an_invoice_and_it_costs_no_m
         -4 * 19 + 36 if home == "cleo" else each.invoice.total_cents for home, each in seen.first.items()
     ]
     assert seen.second.keys() == {"cleo"}
-    assert seen.second["cleo"].corrects_price
+    assert seen.second["cleo"].former_tariffs is not UNSET
+    assert not seen.second["cleo"].corrects_price
 
 
 def test_a_home_that_is_moved_outside_afterwards_leaves_its_share_to_its_neighbours(seen):

@@ -1,6 +1,7 @@
 """Invoices as files: what homes read, what the bank gets, and what a crash leaves."""
 
 import csv
+import dataclasses
 import json
 import xml.etree.ElementTree as ET
 from datetime import date
@@ -94,11 +95,14 @@ async def test_an_invoice_says_so_when_it_is_above_the_tariff(hamlet):
     assert sentences[1:] == ["This invoice is 1.23 EUR worse for you than that."]
 
 
-async def test_an_invoice_whose_rebate_misses_the_difference_by_a_cent_says_that_it_rounds(hamlet):
+async def test_an_invoice_does_not_repeat_its_saving_as_a_rebate_that_differs_by_rounding(hamlet):
     ann = (await hamlet.month()).new[0].issued
-    for less_cents, says_so in ((16, True), (17, False)):
-        issued = replace(ann, rebate_nano=166_000_000, alone_cents=ann.invoice.total_cents + less_cents)
-        assert ("rounded" in rebate_sentences(issued, Wording(Language.ENGLISH, "EUR"))[-1]) == says_so
+    ann = replace(ann, invoice=dataclasses.replace(ann.invoice, vat_cents=0), rebate_nano=17_824_000_000)
+    words = Wording(Language.ENGLISH, "EUR")
+    for saved_cents, names_rebate in ((1_783, False), (1_782, True), (1_900, True)):
+        issued = replace(ann, alone_cents=ann.invoice.total_cents + saved_cents)
+        assert f"You are {saved_cents / 100:.2f} EUR better off" in lead_sentences(issued, words)[-1]
+        assert ("rebate of 17.82" in " ".join(rebate_sentences(issued, words))) == names_rebate
 
 
 async def test_a_home_that_has_spent_its_earnings_is_not_paid_again(hamlet, tmp_path):

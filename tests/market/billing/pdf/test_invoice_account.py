@@ -44,7 +44,7 @@ def test_an_invoice_that_a_credit_pays_asks_for_nothing_and_has_no_code(invoice)
         "You still have a credit of 182.46 EUR.",
         "Total 17.54 EUR Set off against your credit -17.54 To pay 0.00 EUR",
         "Previous balance 30.00 Your payments since then -230.00 This document 17.54 "
-        "Balance in your favour -182.46 EUR",
+        "Balance in your favour 182.46 EUR",
     )
     assert "Please transfer" not in read_pdf(pdf)
     assert codes_on(pdf) == []

@@ -14,10 +14,12 @@ from chaincode.api.records import decode, encode
 from market.billing.customers import Language
 from market.billing.invoicing.issued import Difference, IssuedInvoice
 from market.billing.invoicing.meter_section import metered_of
+from market.billing.invoicing.reasons import with_reasons
 from market.billing.pdf.invoice_pdf import draw_invoice
 from market.billing.pdf.paper import OWN_LETTERS
 from market.billing.pdf.particulars import missing_particulars
 from market.billing.wording import BILLING, REGIONAL_WORDS, Wording
+from market.tariffs.home_choices import TariffChoice
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.translation import read_catalogue
 from tests.market.billing.hamlet import CUSTOMERS
@@ -217,3 +219,12 @@ def test_a_correction_that_keeps_the_total_says_so(tmp_path):
     text = printed(sample(tmp_path, corrects=9, before_cents=7_453))
     assert "This corrects invoice 9. Its total stays 74.53 EUR." in text
     assert "in place of" not in text
+
+
+def test_a_correction_for_another_tariff_names_both_tariffs_and_no_corrected_price(tmp_path):
+    before = sample(tmp_path)
+    own = TariffChoice(name="Eco", since=date(2026, 3, 15), feed_in_cents_per_kwh=Decimal(9))
+    correction = replace(before, number=18, corrects=17, customer=replace(before.customer, tariffs=(own,)))
+    text = printed(with_reasons(correction, before, before.first))
+    assert "Before: standard tariff. Now: standard tariff; Eco, feed-in at 0.09 EUR/kWh from 15 March" in text
+    assert "A price" not in text
