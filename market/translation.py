@@ -12,6 +12,23 @@ LOCALES: Final = {"en": "en_GB", "de": "de"}
 """The locale for numbers and times in each language. The first language is the default."""
 
 
+SWISS_WORDS: Final = {
+    "Umsatzsteuer-IDs": "MWST-Nummern",
+    "Umsatzsteuer-ID": "MWST-Nummer",
+    "USt-IdNr.": "MWST-Nr.",
+    "USt.": "MWST",
+    "Umsatzsteuer": "Mehrwertsteuer",
+    "auf Cent": "auf Rappen",
+    "Verwendungszweck": "Zahlungszweck",
+    "Teilbetragsrechnung": "Akontorechnung",
+    "Teilbetrag": "Akontobetrag",
+    "Teilbeträge": "Akontobeträge",
+    "zur Gänze": "vollständig",
+    "ß": "ss",
+}
+"""What Swiss pages and letters say in place of the German of Germany, in this order."""
+
+
 def later(sentence: str) -> str:
     """Mark a sentence for the catalogue; it is translated where it is printed."""
     return sentence
@@ -21,6 +38,13 @@ def translate(folder: Path, language: str, sentence: str, /, **values: object) -
     """Translate a sentence with the catalogues in `folder`, and fill in values such as %(name)s."""
     found = read_catalogue(folder, language).get(sentence, sentence)
     return found % values if values else found
+
+
+def in_swiss_words(german: str) -> str:
+    """Return one of our own German sentences as it is written in Switzerland."""
+    for usual, swiss in SWISS_WORDS.items():
+        german = german.replace(usual, swiss)
+    return german
 
 
 @cache

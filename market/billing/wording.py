@@ -17,7 +17,7 @@ from babel.dates import format_date, format_time
 from market.billing.bank import swiss
 from market.billing.bank.addresses import country_of_address
 from market.billing.customers import Language, Utility
-from market.translation import LOCALES, translate
+from market.translation import LOCALES, SWISS_WORDS, translate
 from market.translation import later as later
 from market.units import WH_PER_KWH
 
@@ -85,19 +85,10 @@ REGIONAL_WORDS: Final = {
         "Verwendungszweck": "Zahlungsreferenz",
     },
     (Language.GERMAN, SWITZERLAND): {
-        "USt-IdNr.": "MWST-Nr.",
-        "USt.": "MWST",
-        "Umsatzsteuer": "Mehrwertsteuer",
-        "auf Cent": "auf Rappen",
+        **SWISS_WORDS,
         "Zählernummer": "Messpunkt",
-        "Verwendungszweck": "Zahlungszweck",
-        "Teilbetragsrechnung": "Akontorechnung",
-        "Teilbetrag": "Akontobetrag",
-        "Teilbeträge": "Akontobeträge",
-        "zur Gänze": "vollständig",
         "Guten Tag %(name)s,": "Guten Tag %(name)s",
         "im Anhang finden": "Im Anhang finden",
-        "ß": "ss",
     },
     (Language.ENGLISH, SWITZERLAND): {"to cents": "to centimes"},
 }

@@ -12,6 +12,7 @@ from werkzeug.exceptions import HTTPException, SecurityError
 
 from identity import files
 from identity.digests import is_for_load_tests
+from market.billing.bank.swiss import FRANCS
 from market.portal import description, health
 from market.portal.api import guard as api
 from market.portal.api.operations import PREFIX
@@ -32,7 +33,7 @@ from market.portal.home import (
     visits,
 )
 from market.portal.home import page as home
-from market.portal.language import gettext
+from market.portal.language import IN_FRANCS, gettext
 from market.portal.market_kind import follow_kind
 from market.portal.money import bill_pdf, community, history, proof, shared
 from market.portal.money import page as money
@@ -137,6 +138,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     portal.attach(app)
     app.extensions[appliances.SITE] = devices.appliance_site
     app.extensions[OWN_VAT] = lambda: vat_rates(portal, own_household(), portal.today())
+    app.extensions[IN_FRANCS] = lambda: _is_in_francs(portal)
     wording.speak(app)
     redirect_after_forms(app)
     access.protect(app)
@@ -198,3 +200,10 @@ def _explain(error: HTTPException) -> ResponseReturnValue:
         "error.html", code=code, is_password=is_password, is_private=is_private, need=need, problem=problem
     )
     return page, code
+
+
+def _is_in_francs(portal: Portal) -> bool:
+    try:
+        return portal.currency == FRANCS
+    except WattloomError:  # the console has to open while the tariff is missing
+        return False

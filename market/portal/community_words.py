@@ -89,16 +89,43 @@ SENTENCES: Final = {
 }
 """By the usual sentence; the catalogues translate both."""
 
-ON_DEMAND: Final = {
-    usual: SENTENCES[usual]
-    for usual in (
-        "Hear when a bill is ready, a device does not answer, or a day was unusual.",
-        "Once a month.",
-        "Go to Today",
-        "The terms are saved. The credit limit follows with the next morning's bills.",
-    )
+OF_GRID: Final = {
+    "From your utility": "From the grid",
+    "To your utility": "To the grid",
+    "from your utility": "from the grid",
+    "to your utility": "to the grid",
+    "Your utility": "Your community",
+    "your utility": "your community",
+    "At your utility": "At your community",
+    "Staff and auditors of your utility": "Staff and auditors of your community",
+    "Your utility requires these codes. Set them up to continue.": (
+        "Your community requires these codes. Set them up to continue."
+    ),
+    "Staff and auditors can open your pages, and change nothing. Each visit stands here for a year. Your "
+    "utility can tell you who it was.": (
+        "Staff and auditors can open your pages, and change nothing. Each visit stands here for a year. Your "
+        "community can tell you who it was."
+    ),
+    "Check it without your utility": "Check it without your community",
+    "The proof is not valid. Tell your utility: %(reason)s": (
+        "The proof is not valid. Tell your community: %(reason)s"
+    ),
 }
-"""Those that also hold in a market that bills on demand."""
+"""Sentences of a community that also supplies the energy from the grid."""
+
+_ALSO_ON_DEMAND: Final = (
+    "Hear when a bill is ready, a device does not answer, or a day was unusual.",
+    "Once a month.",
+    "Go to Today",
+    "The terms are saved. The credit limit follows with the next morning's bills.",
+)
+
+ON_DEMAND: Final = OF_GRID | {
+    usual: own
+    for usual, own in SENTENCES.items()
+    if usual in _ALSO_ON_DEMAND or own == usual.replace("utility", "community")
+}
+"""The sentences of a market that bills on demand."""
 
 MEMBERS: Final = {
     "Enter the customer": "Enter name and address",

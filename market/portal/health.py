@@ -33,7 +33,7 @@ LAG_KEPT_S: Final = 5
 STAFF_PAGES: Final = frozenset({"console", "office", "homes"})
 SIGNING_IN: Final = frozenset({"sign_in", "sign_on"})
 AWAY: Final = Message("the database does not answer")
-FOR_STAFF: Final = Message("only staff see the details, which may quote a customer's data")
+FOR_STAFF: Final = Message("the details may quote a customer's data, which your account may not see")
 
 TRY_WRITING_S: Final = 30
 

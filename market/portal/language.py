@@ -11,7 +11,7 @@ from markupsafe import Markup
 
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.translation import LOCALES as LOCALES
-from market.translation import read_catalogue, translate
+from market.translation import in_swiss_words, read_catalogue, translate
 from wattloom.messages import SEPARATOR, Message, Remedy, Text, message_of, without_detail
 
 PORTAL: Final = Path(__file__).parent
@@ -27,6 +27,16 @@ LACKS_SHARING: Final = "wattloom.lacks_sharing"
 """The key of the Flask extension that answers `lacks_sharing`."""
 
 
+IN_FRANCS: Final = "wattloom.in_francs"
+"""The key of the Flask extension that tells whether pages follow Swiss usage, as invoices in francs do."""
+
+SWISS_NUMBERS: Final = {
+    "%(whole)s.%(fraction)s": "%(whole)s.%(fraction)s",
+    "%(thousands)s,%(units)s": "%(thousands)s\N{RIGHT SINGLE QUOTATION MARK}%(units)s",
+}
+"""The separators of the numbers in messages."""
+
+
 def language() -> str:
     """Return the language of the request."""
     try:
@@ -38,13 +48,23 @@ def language() -> str:
 
 def locale() -> str:
     """Return the locale of the request, for numbers and times."""
-    return LOCALES[language()]
+    return "de_CH" if _is_swiss_german() else LOCALES[language()]
+
+
+def _is_swiss_german() -> bool:
+    if "is_swiss_german" not in g:
+        ask = current_app.extensions.get(IN_FRANCS)
+        g.is_swiss_german = language() == "de" and ask is not None and ask()
+    return bool(g.is_swiss_german)
 
 
 def gettext(sentence: str, **values: object) -> str:
     """Return a sentence in the language of the request, with values such as %(name)s filled in."""
     shown = {name: with_local_day(value) for name, value in values.items()}
-    return translate(PORTAL, language(), reworded(sentence), **shown)
+    found = translate(PORTAL, language(), reworded(sentence))
+    if _is_swiss_german():
+        found = SWISS_NUMBERS.get(sentence) or in_swiss_words(found)
+    return found % shown if shown else found
 
 
 def with_local_day(value: object) -> object:

@@ -60,6 +60,9 @@ TOWN_FOLDER: Final = FolderFormat("market", version=2)
 SIMULATED: Final = "town-replay"
 """The chain id of replays and of the demo."""
 
+PRACTICE: Final = "practice.json"
+"""The file that marks a folder as a practice market."""
+
 SALT_KEY: Final = "salt.key"
 SALT_BYTES: Final = 32
 

@@ -36,7 +36,8 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    month : such as 2026-03
+    month, last_month : such as 2026-03; and the last of several
+    amount_cents : the document's amount; `due_cents` leaves out earnings that stay in the home's account
     open_cents : due and neither paid, set off nor written off; a payout that is in a bank file is not open
     set_off_cents : paid by the customer's credits; negative: the part of this credit that has paid debts
     fee_cents : what the bank has charged the utility for returns
@@ -68,6 +69,8 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
     corrected_by: int | None = None
     replaced_by: int | None = None
     pay_with: int | None = None
+    amount_cents: int = 0
+    last_month: str | None = None
 
 
 class _Party(msgspec.Struct, frozen=True):
@@ -306,6 +309,8 @@ class Claim:
             number=head.number,
             home=head.home,
             month=f"{head.first:%Y-%m}",
+            last_month=None if head.last.replace(day=1) <= head.first else f"{head.last:%Y-%m}",
+            amount_cents=head.payment.due_cents + head.payment.carried_cents,
             due_on=head.due_on,
             due_cents=head.payment.due_cents,
             paid_cents=self.paid_cents,

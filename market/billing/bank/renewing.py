@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from market.billing.bank import rules
 from market.billing.bank.files import update_owed
+from market.billing.bank.handing_in import was_handed_in
 from market.billing.bank.items import Receivables
 from market.billing.bank.open_books import open_books
 from market.billing.bank.order_lookup import orders_since
@@ -67,6 +68,7 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
     hand_in_by : the last day on which the file can be submitted for payment on that date
     hand_in_from : the first day on which all banks accept its debits, or None if they do already
     is_booked : whether a statement or `wattloom bill received` has shown that the bank got the file
+    is_handed_in : whether it is booked, or a person has confirmed that the bank has got it
     """
 
     name: str
@@ -77,6 +79,7 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
     is_booked: bool
     notices: list[DebitNotice]
     hand_in_from: date | None = None
+    is_handed_in: bool = False
 
 
 class RedatedFile(NamedTuple):
@@ -94,9 +97,20 @@ def list_files(folder: Path, *, today: date, with_notices: bool = True) -> list[
 
     Finding the notices reads the invoice of every coming debit.
     """
+    return _files_since(open_books(folder), date.min, today=today, with_notices=with_notices)
+
+
+def files_to_hand_in(books: Receivables, today: date) -> list[BankFile]:
+    """Return the files that nobody has handed to the bank, the most urgent first."""
+    ordered_on = [claim.awaited.ordered_on for claim in books.claims.values() if claim.awaited]
+    found = _files_since(books, min(ordered_on), today=today, with_notices=False) if ordered_on else []
+    return sorted((each for each in found if not each.is_handed_in), key=lambda each: each.hand_in_by)
+
+
+def _files_since(books: Receivables, since: date, *, today: date, with_notices: bool) -> list[BankFile]:
+    folder = books.folder
     stored = issued_numbers(folder)
-    listed = [each for each in orders_since(folder, date.min) if each.number in stored]
-    books = open_books(folder)
+    listed = [each for each in orders_since(folder, since) if each.number in stored]
     found = []
     by_file = sorted(listed, key=lambda each: each.file)
     for name, group in groupby(by_file, key=lambda each: each.file):
@@ -104,6 +118,7 @@ def list_files(folder: Path, *, today: date, with_notices: bool = True) -> list[
         day = min(each.day for each in orders)
         cents = sum(each.cents for each in orders)
         is_booked = _is_booked(books, orders)
+        is_handed_in = is_booked or was_handed_in(folder, name)
         last = rules.hand_in_by(day, is_debit=cents > 0)
         first = min(max(each.day for each in orders) - timedelta(days=rules.DEBIT_AHEAD_DAYS), last)
         found.append(
@@ -113,7 +128,8 @@ def list_files(folder: Path, *, today: date, with_notices: bool = True) -> list[
                 cents=cents,
                 day=day,
                 hand_in_by=last,
-                hand_in_from=first if cents > 0 and today < first and not is_booked else None,
+                hand_in_from=first if cents > 0 and today < first and not is_handed_in else None,
+                is_handed_in=is_handed_in,
                 is_booked=is_booked,
                 notices=_notices(folder, orders, today) if with_notices and not is_booked else [],
             )
@@ -132,6 +148,15 @@ def is_announced(debit: Order, invoice: IssuedInvoice) -> bool:
     return is_same and mandate is not None and debit.mandate == mandate.reference
 
 
+def no_such_file(name: str) -> BillingError:
+    """Return the error for a name that no bank file has."""
+    return BillingError(
+        "%(name)s is none of the files in %(folder)s; name one such as debits-1-200.xml",
+        name=repr(name[:80]),
+        folder=BANK,
+    )
+
+
 def plan_renewal(
     folder: Path, name: str, *, today: date, customers: Customers, guard: PayoutLimit | None = None
 ) -> RedatedFile:
@@ -144,11 +169,7 @@ def plan_renewal(
     books = Receivables(folder)
     orders = {each.number: each for each in books.orders.values() if each.file == name}
     if not orders:
-        raise BillingError(
-            "%(name)s is none of the files in %(folder)s; name one such as debits-1-200.xml",
-            name=repr(name[:80]),
-            folder=BANK,
-        )
+        raise no_such_file(name)
     if _is_booked(books, list(orders.values())):
         raise BillingError("%(name)s: the bank has booked it; handing it in again would pay twice", name=name)
     checker = Checker(folder, customers, today)

@@ -56,6 +56,13 @@ def bank_files(
             "the bank, such as 17. Default: none.",
         ),
     ] = None,
+    handed_in: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="FILE",
+            help="File that the bank has got, such as debits-1-200.xml. Default: none.",
+        ),
+    ] = None,
     as_json: AsJson = False,
 ) -> None:
     """List the SEPA files for the bank, and the payments that wait because a bank would refuse them.
@@ -71,6 +78,8 @@ def bank_files(
         fail("--not-handed-in needs the file: add --renew FILE")
     if renew is not None and (write or release):
         fail("--renew goes with neither --write nor --release; confirm it with --not-handed-in")
+    if renew is not None and handed_in:
+        fail("--renew does not go with --handed-in; first write the file again, and then hand it in")
     town = Town(folder)
     written = list[str]()
     named = partial(name_invoices, town.invoices)
@@ -83,7 +92,7 @@ def bank_files(
         except ClientError as error:
             fail(f"no file is written, because the ledger fails: {error}; start the market", exit_code=1)
 
-    if release or write or not_handed_in:
+    if release or write or not_handed_in or handed_in:
         town.require_log()
     with town.records() as records:
         today = bank_today(town, records, endpoint_of(town).clock)
@@ -94,6 +103,8 @@ def bank_files(
             )
             (show_json if as_json else partial(_show_renewed, named))(renewed)
             raise typer.Exit(1 if renewed.waiting else 0)
+        if handed_in:
+            office.hand_in(town, records, [Path(each).name for each in handed_in], today)
         if release:
             office.release(town, find_numbers(town.invoices, ", ".join(release)))
         if write:
@@ -177,6 +188,7 @@ def _show_state(named: Named, state: "BankFilesState") -> None:
     for bank_file in state.files[:FILES]:
         is_late = bank_file.hand_in_by < state.today
         step = f"{'was to be handed in' if is_late else 'hand it in'} by {bank_file.hand_in_by}"
+        step = "handed in" if bank_file.is_handed_in else step
         rows.append(
             (
                 bank_file.name,

@@ -232,9 +232,9 @@ def customer(
         rows = (
             (
                 with_printed(each.number, each.printed),
-                each.month,
+                " to ".join(filter(None, (each.month, each.last_month))),
                 each.due_on,
-                _amount(each.due_cents),
+                _amount(each.amount_cents),
                 _amount(each.open_cents),
                 each.state,
             )
@@ -325,6 +325,8 @@ def invite_homes(
 
 
 def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: str) -> None:
+    from market.office.customers.tariff_cells import EARLIER_TARIFFS
+
     if as_json:
         show_json(result)
         return
@@ -337,6 +339,8 @@ def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: 
         _report_prices(change)
     for change in result.changed:
         for column, before, after in map(msgspec.structs.astuple, change.fields):
+            if column == EARLIER_TARIFFS:  # the lines of its prices say that in words
+                continue
             typer.echo(f"changed  {change.home}, {column}: {_line(before) or '-'} -> {_line(after) or '-'}")
         _report_prices(change)
     for remark in result.warnings:

@@ -10,9 +10,8 @@ import typer
 
 from market.commands.market import portal as portal_commands
 from market.commands.options import Folder
-from market.simulation.replay.practice import PRACTICE
 from market.storage.early_session import EarlySession, read_early_session, write_early_session
-from market.storage.folder import Town
+from market.storage.folder import PRACTICE, Town
 from market.tariffs.cautions import coarse_peak_caution, current_cautions
 from market.tariffs.errors import TariffError
 from wattloom import logs

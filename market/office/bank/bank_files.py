@@ -9,6 +9,7 @@ import msgspec
 
 from market.billing.bank import blocking_returns, posting, renewing, waiting
 from market.billing.bank.account_terms import follow_setting
+from market.billing.bank.handing_in import note_handed_in
 from market.billing.bank.open_books import open_books
 from market.billing.bank.pain import Instruction
 from market.billing.bank.planning import MARKED, HeldPayment, PaymentPlan, preview, unbanked
@@ -128,6 +129,18 @@ def release(town: Town, numbers: Iterable[int], *, by: str = "") -> None:
         returned = {each.number for each in held if any(field in fields for field, _ in each.faults)}
         waiting.release(folder, chosen, returned=returned)
         log_bank_work(records, by, "release", sorted(chosen))
+
+
+def hand_in(town: Town, records: Records, names: Iterable[str], today: date, *, by: str = "") -> None:
+    """Note that the bank has got some files. Raises `BillingError` for a name that no file has."""
+    folder = town.invoices
+    chosen = sorted(set(names))
+    with writing(folder, patience_s=TIMEOUT_S):
+        known = {each.name for each in renewing.list_files(folder, today=today, with_notices=False)}
+        if unknown := [name for name in chosen if name not in known]:
+            raise renewing.no_such_file(unknown[0])
+        note_handed_in(folder, chosen)
+    log_bank_work(records, by, "hand-in", bank_file=", ".join(chosen))
 
 
 async def renew(

@@ -163,6 +163,7 @@ class _Query:
         # Banks print an IBAN in groups, so any run of parts may be one identifier.
         runs = ("".join(parts[first:end]) for end in range(len(parts) + 1) for first in range(end))
         self._quoted = {run for run in runs if len(run) >= SHORTEST_QUOTED}
+        self._quoted |= {run.replace("-", "") for run in self._quoted if run.count("-") > 1}
 
     def rank(self, row: _PlainRow) -> int:
         """Return how well a row matches; 0 if it does not."""

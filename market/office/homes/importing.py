@@ -561,7 +561,7 @@ class _ImportPlan:
                 yield from doubts_of_member(row.customer, row.customer_before)
             elif changes_billed_tariff(row.customer, row.customer_before, self._prices_free_from):
                 yield CellProblem(
-                    "lies in a month that is invoiced, so invoices are corrected", "tariff_since"
+                    "this day is in a month that is invoiced, so invoices are corrected", "tariff_since"
                 )
             yield from doubts_of_letter(self._records, row.home.home, row.customer, row.customer_before)
             if row.before is None and (other := self._roster.namesake(row.customer)):

@@ -25,6 +25,7 @@ from market.office.invoice_runs.changed_months import NOTE, changed_months
 from market.office.invoice_runs.report import LAST_RUN, last_run, unfinished_run
 from market.portal.context import Portal
 from market.portal.office.approvals import colleagues_to_confirm, requests_of_account
+from market.portal.office.bank_files import waiting_bank_files
 from market.portal.office.held_readings import count_held_readings
 from market.portal.people.access import may_open
 from market.storage.last_backup import last_invoice
@@ -90,6 +91,7 @@ def waiting_work(portal: Portal) -> dict[str, int]:
     if may_open("office.approvals.show"):
         counts["approvals"] = len(requests_of_account()) + len(colleagues_to_confirm())
     counts["held_readings"] = count_held_readings() if may_open("office.held_readings.show") else 0
+    counts["files_to_hand_in"] = len(waiting_bank_files()) if may_open("office.bank_files.show") else 0
     for endpoint, count, inputs in sources:
         if may_open(endpoint):
             with suppress(WattloomError):  # the page of that work names the damaged file

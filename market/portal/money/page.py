@@ -321,6 +321,12 @@ def entry_name(entry: AccountEntry) -> str:
 
 
 @bp.app_template_global()
+def name_of_month(month: str) -> str:
+    """Return the name of a month such as 2026-05."""
+    return month_name(date.fromisoformat(f"{month}-01"))
+
+
+@bp.app_template_global()
 def day_bars(month: MonthBill) -> list[Bar]:
     """Return a label, the name and the cost of each day of a month; every fifth day has a label."""
     costs = {each.day.day: shown_nano(each) for each in month.days}

@@ -10,8 +10,11 @@ from flask import Blueprint, Response, abort, redirect, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.bookkeeping import Export
+from market.billing.bank.open_books import open_books
 from market.billing.bank.orders import FILE, read_file
+from market.billing.bank.renewing import BankFile, files_to_hand_in
 from market.billing.bills.key import BillingError
+from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
 from market.office.bank import bank_files as office
 from market.office.bank.bank_files import BankFilesState
@@ -28,6 +31,7 @@ from market.portal.office.message_words import answer_text, faulty_field_name
 
 bp = Blueprint("bank_files", __name__)
 bp.add_app_template_global(faulty_field_name)
+bp.add_app_template_global(lambda: the_portal().today(), "bank_today")
 
 
 @bp.get("/office/bank-files", endpoint="show")
@@ -41,12 +45,19 @@ def bank_files() -> PageResponse[BankFilesState]:
 
 @bp.post("/office/bank-files")
 def write() -> ResponseReturnValue:
-    """Release a payment held after a restore or a return, or write bank files for the ready payments."""
+    """Write bank files for the ready payments, or `release` a held payment.
+
+    With `confirms`, note that the bank has got the files `handed_in`.
+    """
     portal = the_portal()
     today = the_portal().today()
     by = the_account().name
     written = list[str]()
-    if numbers := request.form.getlist("release", type=int):
+    if "confirms" in request.form:
+        if not (names := request.form.getlist("handed_in")):
+            raise ConsoleError(gettext("Tick at least one line."))
+        office.hand_in(portal.town, portal.records, names, today, by=by)
+    elif numbers := request.form.getlist("release", type=int):
         office.release(portal.town, numbers, by=by)
     else:
         written = office.as_bank(
@@ -134,6 +145,21 @@ def statements() -> Response:
         raise ConsoleError(gettext("No customer has invoices or payments in this year."), 404)
     note_visits(homes, CUSTOMER)
     return download(content.getvalue(), f"statements-{year}.zip", "application/zip")
+
+
+@bp.app_template_global()
+def waiting_bank_files() -> list[BankFile]:
+    """Return the files that nobody has handed to the bank; none if the books are damaged."""
+    portal = the_portal()
+    folder, today = portal.town.invoices, portal.today()
+    try:
+        return portal.by_size.until_changed(
+            "files to hand in",
+            (stamp_of(folder / BANK), today),
+            lambda: files_to_hand_in(open_books(folder), today) if (folder / BANK).is_dir() else [],
+        )
+    except BillingError:  # the page Bank files says why
+        return []
 
 
 def _export() -> Export:

@@ -2,10 +2,8 @@
 
 import re
 from collections.abc import Sequence
-from datetime import date
 from typing import Final
 
-from babel.numbers import get_decimal_symbol
 from flask import Blueprint, Response, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
@@ -17,11 +15,20 @@ from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
-from market.portal.language import gettext, locale, with_local_day
+from market.portal.language import gettext
 from market.portal.office.approvals import request_kinds, require_confirmed
 from market.portal.office.customer import vat_treatments
 from market.portal.office.documents import document_kind
 from market.portal.office.importing import separator
+from market.portal.office.logged_prices import (
+    NUMBERS,
+    has_prices,
+    in_words,
+    local_day,
+    local_figures,
+    logged_label,
+    prices_text,
+)
 from market.portal.office.mail_settings import security_names
 from market.portal.office.message_words import answer_text
 from market.portal.office.users import permission_words, role_name
@@ -29,6 +36,7 @@ from market.portal.people.accounts import Role
 from market.storage.records.change_log import ChangeSubject, ChangeWay, LoggedChange, NoticeState
 
 bp = Blueprint("changes", __name__)
+bp.add_app_template_global(logged_label)
 
 SHOWN: Final = 100
 """Rows of each list on a page."""
@@ -134,6 +142,9 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
             | "joining_fee_paid"
             | "payouts_in_chf"
             | "corrects_example"
+            | "includes_suppliers_vat"
+            | "bill_both_registers"
+            | "test"
         ):
             words = {
                 "yes": gettext("yes"),
@@ -161,28 +172,32 @@ def logged_text(column: str, text: str) -> str:  # noqa: C901 - a flat table wit
         case "metering_point":
             text = re.sub(r"([0-9-]{10})\.\.([0-9-]{10})?", _days_in_words, text)
             words = {"consumption": gettext("Consumption"), "generation": gettext("Generation")}
-        case "connection_kw" | "feed_in_cents_per_kwh":
-            return text.replace(".", get_decimal_symbol(locale()))
+        case "tariff_before":
+            text = local_figures(text)
+            words = {
+                "-": gettext("usual prices"),
+                "shares=yes": gettext("shares"),
+                "shares=no": gettext("does not share"),
+            }
+        case "corrected_price":
+            return in_words(text)
+        case _ if column in NUMBERS:
+            return local_figures(text)
+        case _ if has_prices(column):
+            return prices_text(text)
         case _:
-            return _as_day(text) if re.fullmatch(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", text) else text
+            return local_day(text) if re.fullmatch(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", text) else text
     return re.sub(r"[^\s,]+", lambda word: words.get(word[0], word[0]), text)
-
-
-def _as_day(text: str) -> str:
-    try:
-        return str(with_local_day(date.fromisoformat(text)))
-    except ValueError:
-        return text
 
 
 def _days_in_words(days: re.Match[str]) -> str:
     if days[2]:
-        return gettext("%(first)s to %(last)s", first=_as_day(days[1]), last=_as_day(days[2]))
-    return gettext("from %(day)s", day=_as_day(days[1]))
+        return gettext("%(first)s to %(last)s", first=local_day(days[1]), last=local_day(days[2]))
+    return gettext("from %(day)s", day=local_day(days[1]))
 
 
 def _choice_in_words(choice: re.Match[str]) -> str:
-    return f"{choice[1]} {gettext('from %(day)s', day=_as_day(choice[2]))}" if choice[2] else choice[1]
+    return f"{choice[1]} {gettext('from %(day)s', day=local_day(choice[2]))}" if choice[2] else choice[1]
 
 
 def _own(unapproved: Sequence[LoggedChange]) -> set[int]:
@@ -258,6 +273,7 @@ def _actions() -> dict[str, str]:
         "collect-again": gettext("Collected again"),
         "refund": gettext("Refund ordered"),
         "write": gettext("Bank file written"),
+        "hand-in": gettext("Bank file handed in"),
         "renew": gettext("Bank file written again"),
         "release": gettext("Held payment released"),
         "announced": gettext("Event announced"),

@@ -112,7 +112,7 @@ def invoices() -> PageResponse[InvoicesPage]:
         figures,
         billing_notes=rounds.messages or rounds.notes,
         items=items,
-        left_of=_left_of,
+        count_waiting=_count_waiting,
         most_packed=MAX_PACKED,
     )
     if figures.is_billing or (figures.job is not None and figures.job.is_running):
@@ -233,8 +233,8 @@ def open_items_of(listed: list[Listed]) -> dict[int, OpenItem]:
     return {each.number: each for each in items if each.number in numbers}
 
 
-def _left_of(run: RunReport) -> tuple[list[str], int]:
-    """Return a run's bank files that are not booked yet, and the number of payments that are in no file."""
+def _count_waiting(run: RunReport) -> int:
+    """Return the number of payments that are in no bank file."""
     portal = the_portal()
     town = portal.town
     inputs = folder_stamps(town.invoices), customers_version(town, portal.records), portal.today()
@@ -242,9 +242,8 @@ def _left_of(run: RunReport) -> tuple[list[str], int]:
     try:
         state = portal.by_size.until_changed("bank files", inputs, read_state)
     except BillingError:  # the page Bank files says why; invoices can still be found
-        return run.bank_files, len(run.payments_waiting)
-    booked = {each.name for each in state.files if each.is_booked}
-    return [each for each in run.bank_files if each not in booked], len(state.waiting) + len(state.ready)
+        return len(run.payments_waiting)
+    return len(state.waiting) + len(state.ready)
 
 
 @bp.app_template_global()

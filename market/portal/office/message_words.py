@@ -9,6 +9,7 @@ from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
 from market.office.invoice_runs import split_bills
 from market.office.invoice_runs.late_invoicing import NO_READINGS
 from market.office.invoice_runs.months import HELD_FOR_CLERK
+from market.portal.customer_names import with_customers
 from market.portal.language import gettext, translated
 from market.portal.office.importing import column_name
 from wattloom.messages import Message, Remedy, Text, message_of
@@ -54,7 +55,10 @@ def for_clerks(text: Text | BaseException) -> Message:
 
 def answer_text(text: Text | BaseException) -> str:
     """Return the text of a message for a page's figures: in English for JSON, and otherwise translated."""
-    return str(text) if request.path.endswith(".json") else translated(for_clerks(text))
+    if request.path.endswith(".json"):
+        return str(text)
+    named, _ = with_customers(for_clerks(text))
+    return translated(named)
 
 
 def faulty_field_name(field: str) -> str:

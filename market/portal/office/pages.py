@@ -8,12 +8,12 @@ from werkzeug.exceptions import RequestEntityTooLarge
 
 from market.billing.bills.key import BillingError
 from market.office.approval_requests.store import ApprovalNeeded
-from market.office.customers.lookup import customers_in_file, homes_customers
-from market.office.customers.search import customers_version
+from market.office.customers.lookup import customers_in_file
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_account, the_portal
+from market.portal.context import the_portal
+from market.portal.customer_names import customer_name
 from market.portal.language import gettext
 from market.portal.office import (
     accounts,
@@ -48,7 +48,6 @@ from market.portal.office import (
 from market.portal.office.message_words import for_clerks
 from market.portal.office.uploads import is_upload, limit_request, too_large
 from market.portal.people.access import require_office
-from market.portal.people.permissions import CUSTOMER_DATA
 from market.portal.remedy_links import link_to, with_remedy
 from market.storage.records.points import MeteringPoint
 from network.client import ClientError
@@ -93,29 +92,9 @@ bp.register_error_handler(ApprovalNeeded, approvals.show_request)
 bp.add_app_template_filter(with_remedy)
 bp.add_app_template_filter(for_clerks)
 bp.add_app_template_global(link_to)
+bp.add_app_template_global(customer_name)
 for page in PAGES:
     bp.register_blueprint(page)
-
-
-@bp.app_template_global()
-def customer_name(home: str) -> str:
-    """Return the name of a home's customer; empty if it has none, or the account may not see it."""
-    if not CUSTOMER_DATA.is_met_by(the_account().permissions):
-        return ""
-    if "customer_names" not in g:
-        portal = the_portal()
-        version = customers_version(portal.town, portal.records)
-        g.customer_names = portal.by_size.until_changed("customer names", version, _read_customer_names)
-    return str(g.customer_names.get(home, ""))
-
-
-def _read_customer_names() -> dict[str, str]:
-    portal = the_portal()
-    try:
-        customers = homes_customers(portal.town, portal.records)
-    except BillingError:  # a mistake in customers.yaml must not close pages that do without it
-        customers = portal.records.customers()
-    return {home: str(customer.name) for home, customer in customers.items()}
 
 
 @bp.app_template_global()

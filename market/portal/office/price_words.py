@@ -3,7 +3,7 @@
 from decimal import Decimal
 from typing import Final, Protocol
 
-from babel.numbers import format_decimal
+from babel.numbers import format_decimal, get_decimal_symbol
 
 from market.office.cells import BadCells, CellProblem
 from market.office.prices.price_form import NEW_ROWS, PriceForm
@@ -11,7 +11,7 @@ from market.office.prices.price_kinds import may_follow_grid
 from market.portal.console.words import all_decimals
 from market.portal.context import the_portal
 from market.portal.formats import cents_unit
-from market.portal.language import gettext, language, locale, translated
+from market.portal.language import gettext, locale, translated
 from market.tariffs.price_lines import INSIDE, PER_KWH, VAT, PriceKey
 
 
@@ -104,7 +104,7 @@ def price_period(key: PriceKey) -> str:
 
 def as_typed(price: object) -> str:
     """Return a price as the user would type it."""
-    return str(price).replace(".", ",") if language() == "de" else str(price)
+    return str(price).replace(".", get_decimal_symbol(locale()))
 
 
 def form_cells(form: PriceForm) -> dict[str, str]:

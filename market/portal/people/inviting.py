@@ -18,6 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from market.billing.customers import Customer
+from market.billing.wording import Wording
 from market.local_time import local_time
 from market.office.changes.change_log import command_user, follow_files, log_invitations
 from market.office.customers.customer_cells import cells_of
@@ -224,6 +225,8 @@ class Inviting:
         def _(sentence: str, **values: object) -> str:
             return translate(PORTAL, customer.language.value, sentence, **values)
 
+        last_day = Wording(customer.language, "").day(self._last_day())
+
         if "" in links:
             paragraphs = [
                 _(
@@ -231,7 +234,7 @@ class Inviting:
                     utility=utility,
                 ),
                 _("Choose how you sign in here:") + f"\n{links['']}",
-                _("The link works once, until %(day)s. Do not pass it on.", day=self._last_day()),
+                _("The link works once, until %(day)s. Do not pass it on.", day=last_day),
             ]
         else:
             paragraphs = [
@@ -244,7 +247,7 @@ class Inviting:
                 _(
                     "Each link works once, until %(day)s. Pass it on only to somebody who should still see "
                     "your home.",
-                    day=self._last_day(),
+                    day=last_day,
                 ),
             ]
         paragraphs.insert(0, _("Hello %(name)s,", name=customer.name))

@@ -11,14 +11,15 @@ from flask.typing import ResponseReturnValue
 
 from identity.backups.encryption import BackupKeyError
 from identity.backups.recovery_code import RecoveryCode
+from market.billing.bank.swiss import FRANCS
 from market.billing.customers import Language
 from market.billing.vat import TREATMENTS
-from market.billing.wording import Wording
+from market.billing.wording import SWITZERLAND, Wording
 from market.office.cells import BadCells
 from market.portal.app import LONGEST_FORM
 from market.portal.asgi import Message, Receive, Send, show_page
 from market.portal.cross_site import keep_other_sites_out
-from market.portal.language import PORTAL, gettext, language, translated
+from market.portal.language import IN_FRANCS, PORTAL, gettext, language, translated
 from market.portal.office.price_words import faults_of
 from market.portal.set_up.community import KINDS, create_community
 from market.storage.folder import Town
@@ -41,6 +42,7 @@ class SetUp:
         app.jinja_env.globals.update(_=gettext, language=language)
         for name, parent in (("portal", PORTAL), ("office", PORTAL / "office")):  # for their templates
             app.register_blueprint(Blueprint(name, __name__, template_folder=parent / "templates"))
+        app.extensions[IN_FRANCS] = _is_in_francs
         keep_other_sites_out(app)
         app.add_url_rule("/", "today.start", self._page)  # the header of every page links to this endpoint
         app.add_url_rule("/<path:_rest>", "page", self._page, methods=["GET", "POST"])
@@ -80,7 +82,7 @@ class SetUp:
             else:
                 self._community = request.form.get("name", "")
                 return redirect(self.path, 303)
-        wording = Wording(Language(language()), "")
+        wording = Wording(Language(language()), "", SWITZERLAND if _is_in_francs() else "")
         page = render_template(
             "set_up_community.html",
             kind=kind,
@@ -108,6 +110,11 @@ class SetUp:
                 return render_template("set_up_code.html", mistake=translated(mistake)), 422, uncached
         self.is_done = True
         return _closed()
+
+
+def _is_in_francs() -> bool:
+    kind = KINDS.get(request.args.get("kind", ""))
+    return kind is not None and kind.country.currency == FRANCS
 
 
 def _closed() -> ResponseReturnValue:

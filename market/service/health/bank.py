@@ -1,4 +1,4 @@
-"""The health check of incoming payments: overdue bank statements, and payments that the ledger lacks."""
+"""The health checks of the bank: files to hand in, overdue statements, and payments that the ledger lacks."""
 
 from collections.abc import Iterator
 from datetime import date
@@ -9,9 +9,12 @@ from typing import Final
 from market.billing.bank.arrears import STATEMENT_DAYS, find_arrears, is_unanswered
 from market.billing.bank.open_books import open_books
 from market.billing.bank.posting import COUNTED
+from market.billing.bank.renewing import files_to_hand_in
+from market.billing.bills.key import BillingError
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK, ISSUED
 from market.service.health.moment import CheckMoment, some_of
+from market.storage.folder import PRACTICE
 from wattloom.health import Check, CheckDefinition, Part
 from wattloom.messages import Message, Remedy
 
@@ -24,8 +27,24 @@ STATEMENTS: Final = CheckDefinition(
 )
 
 
+HANDING_IN: Final = CheckDefinition(
+    Part.MARKET,
+    "bank_deadlines",
+    "The homes concerned: their debits and payouts are late.",
+    "Give the files to your bank, and confirm that with `wattloom market bank-files --handed-in`. "
+    "Write a late file again first.",
+    task=Remedy("hand in the files, or write them again", page="office.bank_files.show"),
+)
+
+WARNING_DAYS, FAILING_DAYS = 3, 1
+"""How many days before a file's deadline its check warns, and fails."""
+
+ASKS_FOR_CONFIRMATION: Final = 11
+"""The first format of invoices for whose files anybody could confirm that they were handed in."""
+
+
 def check_bank(moment: CheckMoment) -> Iterator[Check]:
-    """Yield the check for overdue bank statements; nothing before the first bank files."""
+    """Yield the checks for overdue statements and files; nothing before the first bank files."""
     folder = moment.town.invoices
     if (folder / BANK).is_dir() and (moment.last or not moment.town.is_simulated):  # else no day is known
         parts = (folder / name for name in (BANK, ISSUED, COUNTED))
@@ -34,6 +53,34 @@ def check_bank(moment: CheckMoment) -> Iterator[Check]:
         # New invoices are not overdue, so a large run need not have the books read again and again.
         inputs = moment.today, stamp_of(folder / BANK), stamp_of(folder / COUNTED)
         yield moment.cache.get("statements", inputs, partial(STATEMENTS.run, probe))
+        has_clerk = not moment.town.is_simulated or (moment.town.path / PRACTICE).exists()
+        if has_clerk:
+            probe = partial(_deadlines, folder, moment.today)
+            yield moment.cache.get("deadlines", inputs, partial(HANDING_IN.run, probe))
+
+
+def _deadlines(folder: Path, today: date) -> Check:
+    try:
+        books = open_books(folder)
+        waiting = files_to_hand_in(books, today)
+    except BillingError:  # the check `bank_statements` names the damaged file
+        return HANDING_IN.ok(Message("no deadline is known"))
+    written_on = {
+        order.file: order.ordered_on
+        for order in books.orders.values()
+        if books.heads[order.number].format >= ASKS_FOR_CONFIRMATION
+    }
+    days_left = {each.name: (each.hand_in_by - today).days for each in waiting}
+    urgent = [each for each in waiting if each.name in written_on and days_left[each.name] <= WARNING_DAYS]
+    if not urgent:
+        return HANDING_IN.ok(Message("no deadline is near"))
+    # A refund is due at once, and the clerk who has just written it needs no alarm.
+    is_failing = any(
+        days_left[each.name] <= FAILING_DAYS and written_on[each.name] < today for each in urgent
+    )
+    named = [Message("%(file)s by %(day)s", file=each.name, day=each.hand_in_by) for each in urgent]
+    sentence = Message("nobody has handed in these files: %(files)s", files=some_of(named))
+    return HANDING_IN.failing(sentence) if is_failing else HANDING_IN.warning(sentence)
 
 
 @lru_cache(maxsize=1)

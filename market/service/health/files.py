@@ -36,7 +36,6 @@ from wattloom.health import (
     CheckDefinition,
     Expiry,
     Part,
-    State,
     check_certificates,
     check_disks,
     state_by_days_left,
@@ -345,18 +344,15 @@ def check_customers(town: Town, records: Records, homes: Sequence[Household]) ->
         return CUSTOMER_FILE.warning(Message("cannot be used: %(reason)s", reason=error))
     kept = records.customers()
     if written is None:
-        sentence = Message(
-            "%(count)s in the records; name the utility in %(file)s, or they get no invoice",
-            count=len(kept),
-            file=CUSTOMERS,
-        )
-        return CUSTOMER_FILE.warning(sentence) if kept else None
+        return _lacks_utility(len(kept)) if kept else None
     counts = [Message("%(count)s in the records", count=len(kept))] if kept else []
     if (by_hand := len(written.homes.keys() - kept.keys())) or not kept:
         counts.append(Message("%(count)s in %(file)s", count=by_hand, file=CUSTOMERS))
     advice = []
     if lacking := [each.home for each in homes if each.home not in kept and each.home not in written.homes]:
-        advice.append(Message("add %(homes)s, or they get no invoice", homes=some_of(lacking)))
+        advice.append(
+            Message("%(homes)s: without name and address, no invoice is written", homes=some_of(lacking))
+        )
     both = {
         home: replace(each, since=None, until=None) for home, each in written.homes.items() if home in kept
     }
@@ -368,6 +364,16 @@ def check_customers(town: Town, records: Records, homes: Sequence[Household]) ->
                 file=CUSTOMERS,
             )
         )
-    return CUSTOMER_FILE.found(
-        State.WARNING if advice else State.OK, join_messages([joined(counts), *advice])
-    )
+    if not advice:
+        return CUSTOMER_FILE.ok(joined(counts))
+    check = CUSTOMER_FILE.warning(join_messages(advice))
+    if not lacking:  # only the file can be changed
+        return check
+    form = Remedy("enter name and address", page="office.customer.show", arguments={"name": lacking[0]})
+    return replace(check, task=form)
+
+
+def _lacks_utility(customers: int) -> Check:
+    sentence = Message("your own details are missing, so %(count)s customers get no invoice", count=customers)
+    form = Remedy("complete your details", page="office.community.show")
+    return replace(CUSTOMER_FILE.warning(sentence), task=form)

@@ -50,6 +50,10 @@ class CheckMoment:
         """The market's local day."""
         return self.day(self.market_s)
 
+    def began_s(self, at_s: int) -> int:
+        """Return a time of the market as a check's start; 0 in a simulation, whose checks use real time."""
+        return 0 if self.town.is_simulated else at_s
+
     def day(self, at_s: int) -> date:
         """Return the local day of a time."""
         return local_time(at_s, self.town.settings.zone).date()

@@ -162,17 +162,21 @@ def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
             concern = JOINT_SESSION if kind is NoteKind.MISSED_JOINT_SESSION else SESSION
             named = join_messages(faults_in(entry.message or "")) or faults
             finding = Message("for %(day)s: %(faults)s", day=moment.day(entry.subject_s), faults=named)
-            yield concern.warning(finding, since_s=entry.at_s)
+            yield concern.warning(finding, since_s=moment.began_s(entry.at_s))
     if (entry := records.last_of(Duty.INVOICES)) is not None:
         note = entry.message or entry.note
         if entry.outcome == INCOMPLETE:
-            yield INVOICES.failing(Message("some are held back: %(note)s", note=note), since_s=entry.at_s)
+            yield INVOICES.failing(
+                Message("some are held back: %(note)s", note=note), since_s=moment.began_s(entry.at_s)
+            )
         elif entry.outcome == "done":
             yield INVOICES.ok(note)
         elif records.kind_of(entry)[0] is NoteKind.UNDER_WAY:
             yield _under_way(moment, entry)
         else:
-            yield INVOICES.failing(Message("are not written: %(note)s", note=note), since_s=entry.at_s)
+            yield INVOICES.failing(
+                Message("are not written: %(note)s", note=note), since_s=moment.began_s(entry.at_s)
+            )
 
 
 def check_held_readings(moment: CheckMoment, records: Records) -> Iterator[Check]:
@@ -213,7 +217,9 @@ def _under_way(moment: CheckMoment, entry: Entry) -> Check:
         "After a stop, wait while the service writes the rest. If no new invoice appears, restart it."
     )
     return INVOICES.warning(
-        Message("are late, and are being written"), since_s=entry.at_s + STUCK_S, remedy=remedy
+        Message("are late, and are being written"),
+        since_s=moment.began_s(entry.at_s) + STUCK_S,
+        remedy=remedy,
     )
 
 
@@ -233,7 +239,7 @@ def _failure(moment: CheckMoment, failing: FailingDuty) -> Message:
 def _duties(moment: CheckMoment, last: Entry, failing: Sequence[FailingDuty]) -> Check:
     if failing:
         failures = join_messages(_failure(moment, each) for each in failing)
-        return DUTIES.failing(failures, since_s=min(each.first_s for each in failing))
+        return DUTIES.failing(failures, since_s=moment.began_s(min(each.first_s for each in failing)))
     slot_s = moment.town.settings.slot_s
     sentence = Message("the last was that of %(time)s", time=moment.shown(last.at_s))
     late_s = moment.market_s - last.at_s - slot_s
@@ -306,7 +312,7 @@ def _due_days(
 
 def _due_s(moment: CheckMoment, day: date) -> int:
     settings = moment.town.settings
-    return moment_s(day + timedelta(days=1), settings.day.bills, settings)
+    return moment.began_s(moment_s(day + timedelta(days=1), settings.day.bills, settings))
 
 
 def _missing_vote(town: Town) -> Message | None:

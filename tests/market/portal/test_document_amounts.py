@@ -135,7 +135,8 @@ class Books:
 
     def console_rows(self, path="/office/invoices"):
         """Return the cells of each document: name, customer, month, amount, by bank, day and payment."""
-        rows = re.findall(r"(?s)<tr.*?</tr>", self.staff.get(path).text.partition('id="sent"')[2])[1:]
+        rows = re.findall(r"(?s)<tr.*?</tr>", self.staff.get(path).text)
+        rows = [row for row in rows if re.search(r"invoices/\d+\.pdf", row)]
         cells = [list(map(words, re.findall(r"(?s)<t[dh]\b.*?</t[dh]>", row))) for row in rows]
         return {int(each[0].split()[1]): each for each in cells}
 
@@ -212,6 +213,7 @@ def test_every_place_shows_the_same_amounts_of_the_same_documents(books, home, f
     as_json = {each["number"]: each for each in books.family.get("/money.json").json["invoices"]}
     console = books.console_rows()
     of_home = books.console_rows(f"/office/homes/{home}/invoices")
+    of_customer = books.console_rows(f"/office/homes/{home}")
     api = {each["number"]: each for each in books.api("/invoices").json["invoices"]}
     entries = books.family.get("/money/account.json").json["entries"]
     claims = Receivables(books.folder).claims
@@ -225,6 +227,7 @@ def test_every_place_shows_the_same_amounts_of_the_same_documents(books, home, f
             "account": next(each["cents"] for each in entries if each["invoices"] == [number]),
             "console": cents(console[number][3]),
             "home in the console": cents(of_home[number][3]),
+            "customer's page": cents(of_customer[number][3]),
             "API": api[number]["asked_cents"],
         }
         assert shown == dict.fromkeys(shown, amount)

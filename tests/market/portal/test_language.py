@@ -15,7 +15,7 @@ from market.billing.letters.outbox import MailState
 from market.billing.letters.reminders import Hindrance
 from market.home_app.balance_link import BalanceStatus
 from market.office.partners.utilities import LINES
-from market.portal.community_words import CHECKS, MEMBERS, SENTENCES, member_sentences
+from market.portal.community_words import CHECKS, MEMBERS, ON_DEMAND, SENTENCES, member_sentences
 from market.portal.language import LOCALES, catalogue
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
 from market.service.health.work import BILLS
@@ -59,11 +59,11 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     sentences |= {each.value for each in RefusalReason}
     sentences |= set(account.WORDS.values())
     sentences |= {name for names in LINES.values() for name in names}
-    assert SENTENCES.keys() | MEMBERS.keys() | WITHOUT_SHARING.keys() <= sentences, (
+    assert SENTENCES.keys() | ON_DEMAND.keys() | MEMBERS.keys() | WITHOUT_SHARING.keys() <= sentences, (
         "a sentence has changed; change it in community_words.py or peer_to_peer_words.py too"
     )
     sentences |= {new for old, new in member_sentences(catalogue("de")).items() if old in sentences}
-    sentences |= {*SENTENCES.values(), *WITHOUT_SHARING.values()}
+    sentences |= {*SENTENCES.values(), *ON_DEMAND.values(), *WITHOUT_SHARING.values()}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert sorted(sentences - catalogue(language).keys()) == []

@@ -19,11 +19,11 @@ from market.billing.invoicing.documents import read_issued
 from market.local_time import day_start_s, time_zone
 from market.office.customers.lookup import CUSTOMERS
 from market.office.today import market_today
-from market.simulation.replay.practice import PRACTICE, bank, meter_files
+from market.simulation.replay.practice import bank, meter_files
 from market.simulation.replay.practice.customers import FIRST_DAY, UTILITY, spreadsheet
 from market.simulation.replay.town import whole_folder
 from market.storage.agenda import moment_s
-from market.storage.folder import SIMULATED, Town
+from market.storage.folder import PRACTICE, SIMULATED, Town
 from market.storage.heartbeat import file_of, read_heartbeat, read_note
 from market.storage.settings import TEMPLATE, SettingsError
 from wattloom.rpc.server import ANY_PORT

@@ -45,7 +45,7 @@ def test_status_tells_of_a_slip_among_the_customers_before_invoices_are_due(tmp_
     file = make_town(tmp_path).path / "customers.yaml"
     head = "utility: {name: Grid, address: [], iban: AT483200000012345864}\nhomes:\n"
     for homes, told in (
-        ("  ann: {name: Ann}\n  Bob: {name: Bob}", "2 in customers.yaml; add bob, or they get no invoice"),
+        ("  ann: {name: Ann}\n  Bob: {name: Bob}", "bob: without name and address, no invoice is written"),
         ("  ann: {name: Ann, iban: AT1}", "customers.yaml, line 3, homes.ann.iban: "),
     ):
         file.write_text(head + homes)

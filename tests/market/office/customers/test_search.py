@@ -40,6 +40,7 @@ def found(search):
         ("王", [5]),
         (f"IBAN {IBAN}", [1]),
         (f"IBAN:{IBAN.replace(' ', '')}, BIC RLNWATWW.", [1]),
+        (IBAN.replace(" ", "-"), [1]),
         ("Mill Lane 1", [2]),
         ("Mill Lane 1, 4020 Linz", [2]),
         ("mill lane", [1, 2, 3]),

@@ -88,7 +88,7 @@ def test_only_a_typed_day_corrects_invoices(take, monkeypatch):
     monkeypatch.setattr("market.office.homes.tariff_changes.invoiced_through", lambda *_: date(2024, 6, 1))
     assert said(take("home;address;tariff\nann;Road 1;Dynamic\n", apply=True, today=LATER).warnings) == []
     assert said(take("home;tariff_since\nann;2024-06-20\n", today=LATER).warnings) == [
-        "2 tariff_since: lies in a month that is invoiced, so invoices are corrected"
+        "2 tariff_since: this day is in a month that is invoiced, so invoices are corrected"
     ]
 
 
