@@ -13,8 +13,6 @@ LOCALES: Final = {"en": "en_GB", "de": "de"}
 
 
 SWISS_WORDS: Final = {
-    "Umsatzsteuer-IDs": "MWST-Nummern",
-    "Umsatzsteuer-ID": "MWST-Nummer",
     "USt-IdNr.": "MWST-Nr.",
     "USt.": "MWST",
     "Umsatzsteuer": "Mehrwertsteuer",
@@ -41,7 +39,8 @@ def translate(folder: Path, language: str, sentence: str, /, **values: object) -
 
 
 def in_swiss_words(german: str) -> str:
-    """Return one of our own German sentences as it is written in Switzerland."""
+    """Return a German sentence of a page as it is written in Switzerland."""
+    german = german.replace("Umsatzsteuer-IDs", "MWST-Nummern").replace("Umsatzsteuer-ID", "MWST-Nummer")
     for usual, swiss in SWISS_WORDS.items():
         german = german.replace(usual, swiss)
     return german

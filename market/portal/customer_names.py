@@ -35,7 +35,7 @@ def with_customers(message: Message) -> tuple[Message, dict[str, str]]:
     named = dict[str, str]()
 
     def name(value: str) -> str:
-        labels = {home: _label(home) for home in value.split(", ")}
+        labels = {home: home_label(home) for home in value.split(", ")}
         named.update({label: home for home, label in labels.items() if label != home})
         return ", ".join(labels[home] for home in value.split(", "))
 
@@ -57,14 +57,14 @@ def _with_names(message: Message, name: Callable[[str], str], *, is_list: bool) 
     return changed
 
 
-def _label(home: str) -> str:
+def home_label(home: str) -> str:
     """Return how a page calls a home. A treasurer does not know the members' names on the ledger."""
     if home.isdecimal() or not home.isprintable():  # `homes` may also be a count
         return home
     portal = the_portal()
     if name := customer_name(home):
         return name if portal.town.mode.has_treasurer else f"{name} ({home})"
-    if portal.town.mode.has_treasurer and (household := portal.records.household(home)):
+    if portal.town.mode.has_treasurer and _sees_names() and (household := portal.records.household(home)):
         return gettext("New member at %(meter)s", meter=household.meter)
     return home
 

@@ -141,6 +141,11 @@ class Special(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 PLAIN: Final = Special()
 
+ONE_VALUE: Final = 11
+"""The first format whose documents name a move, and state a saving and a credit balance once and without a
+sign. Older ones are drawn as they were sent.
+"""
+
 _ADDED_TO_DAYS: Final = (
     "rebate_nano",
     "estimated",

@@ -5,7 +5,7 @@ from datetime import date
 
 from msgspec import UNSET
 
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issued import ONE_VALUE, IssuedInvoice
 from market.billing.wording import Wording
 from market.tariffs.home_choices import TariffChoice, choices_between
 
@@ -30,9 +30,10 @@ def _changed_days(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
     earlier = {each.day for each in issued.before_days}
     since = issued.customer.since or date.min
     until = issued.customer.until or date.max
-    if any(day > until for day in earlier - now) and since <= until:
+    names_move = issued.format >= ONE_VALUE and since <= until
+    if names_move and any(day > until for day in earlier - now):
         yield words.say("You have moved out or left us, and your last day is %(day)s.", day=words.day(until))
-    if any(day < since for day in earlier - now) and since <= until:
+    if names_move and any(day < since for day in earlier - now):
         yield words.say("Your first day with us is %(day)s.", day=words.day(since))
     if days := words.days(earlier - now):
         yield words.say("Days taken off: %(days)s", days=days)

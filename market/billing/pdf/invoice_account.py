@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from market.billing.invoicing.invoice_balance import InvoiceBalance
-from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issued import ONE_VALUE, IssuedInvoice
 from market.billing.pdf.invoice_kinds import AMOUNTS
 from market.billing.pdf.paper import ROW, PdfDocument
 from market.billing.wording import Wording
@@ -63,7 +63,8 @@ def draw_account(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> N
     for name, cents in rows:
         paper.row((name, words.cents(cents)), *AMOUNTS)
     closing = words.say("Balance in your favour") if balance.closing_cents < 0 else words.say("Balance")
-    paper.row((closing, words.money(abs(balance.closing_cents))), *AMOUNTS, bold=True, ruled=True)
+    closing_cents = abs(balance.closing_cents) if issued.format >= ONE_VALUE else balance.closing_cents
+    paper.row((closing, words.money(closing_cents)), *AMOUNTS, bold=True, ruled=True)
     if notes:
         paper.note(notes)
 

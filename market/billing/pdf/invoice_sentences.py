@@ -6,7 +6,7 @@ from typing import Final
 from market.billing.bank import sepa
 from market.billing.invoicing.home_month import MAX_ROUNDING_NANO, DayFigures
 from market.billing.invoicing.invoice_balance import Remainder
-from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
+from market.billing.invoicing.issued import ONE_VALUE, DocumentKind, IssuedInvoice
 from market.billing.pdf.correction_reasons import reason_sentences
 from market.billing.pdf.invoice_kinds import TITLES, special_payment, states_vat
 from market.billing.pdf.invoice_lead import debit_sentences
@@ -201,7 +201,9 @@ def _stated_rebate_cents(issued: IssuedInvoice) -> int:
     """Return the rebate; 0 if it is the first page's saving again, from which only rounding sets it apart."""
     rebate_cents = issued.invoice.rounded_cents(issued.rebate_nano or 0)
     total_cents = total_with_purses_cents(issued.invoice)
-    if not issued.neighbours or total_cents is None or total_cents == issued.alone_cents:
+    if issued.format < ONE_VALUE or not issued.neighbours:
+        return rebate_cents
+    if total_cents is None or total_cents == issued.alone_cents:
         return rebate_cents
     if issued.invoice.vat_cents and issued.neighbours.bought.energy_wh:  # the saving includes VAT
         return rebate_cents
@@ -351,10 +353,14 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     if days := words.days(after.day for _, after in read[MAX_DAYS:]):
         yield words.say("More days with other readings: %(days)s", days=days)
     others = [(before, after) for before, after in changed if before.reading == after.reading]
-    if issued.by_official_split and (days := words.days(after.day for _, after in others)):
-        yield words.say("Other prices, or other times of the shared energy: %(days)s", days=days)
-    elif days := words.days(after.day for before, after in others if before.flows_wh != after.flows_wh):
-        yield words.say("Other amounts of energy from or to neighbours: %(days)s", days=days)
+    if not issued.by_official_split and issued.format >= ONE_VALUE:  # only an amount may have changed
+        others = [(before, after) for before, after in others if before.flows_wh != after.flows_wh]
+    if days := words.days(after.day for _, after in others):
+        yield (
+            words.say("Other prices, or other times of the shared energy: %(days)s", days=days)
+            if issued.by_official_split
+            else words.say("Other amounts of energy from or to neighbours: %(days)s", days=days)
+        )
 
 
 def _changed_reading(before: DayFigures, after: DayFigures, words: Wording, *, has_direction: bool) -> str:

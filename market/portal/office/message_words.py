@@ -5,6 +5,7 @@ from typing import Final
 
 from flask import request
 
+from market.billing.invoicing.meter_shares import NOBODY_PAYS
 from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
 from market.office.invoice_runs import split_bills
 from market.office.invoice_runs.late_invoicing import NO_READINGS
@@ -20,6 +21,9 @@ FOR_CLERKS: Final = {
     HELD_FOR_CLERK.sentence: Message("Readings are held. Accept or refuse them on the page Held readings."),
     MOVE_WAITS.sentence: Message("The next morning's bills follow the move."),
     NO_CUSTOMER.sentence: Message("The home has no customer. Enter name and address."),
+    NOBODY_PAYS.sentence: Message(
+        NOBODY_PAYS.sentence, remedy=Remedy("Weights", page="office.other_meters.show")
+    ),
     split_bills.NO_VALUES.sentence: Message("Values are missing. Import the grid operator's file."),
     split_bills.NOT_FINAL.sentence: Message("Values are provisional. Import the final ones."),
     split_bills.TOO_MUCH.sentence: Message(

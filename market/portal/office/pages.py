@@ -13,7 +13,7 @@ from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
-from market.portal.customer_names import customer_name
+from market.portal.customer_names import customer_name, home_label
 from market.portal.language import gettext
 from market.portal.office import (
     accounts,
@@ -93,6 +93,7 @@ bp.add_app_template_filter(with_remedy)
 bp.add_app_template_filter(for_clerks)
 bp.add_app_template_global(link_to)
 bp.add_app_template_global(customer_name)
+bp.add_app_template_global(home_label)
 for page in PAGES:
     bp.register_blueprint(page)
 

@@ -350,8 +350,8 @@ def test_the_list_of_accounts_names_members_and_not_their_ledger_names(town, sta
 
 
 def test_letters_explain_other_meters_and_the_reason_for_a_correction(town, portal, staff, sign_in):
-    def letter():
-        newest = [invoice for invoice in read_issued(town.invoices) if invoice.home == ANN][-1]
+    def letter(home=ANN):
+        newest = [invoice for invoice in read_issued(town.invoices) if invoice.home == home][-1]
         return read_pdf(pdf_of(town.invoices, newest).read_bytes())
 
     weigh(staff, **{ANN: "4", BOB: "3"})
@@ -375,13 +375,10 @@ def test_letters_explain_other_meters_and_the_reason_for_a_correction(town, port
     assert not lacking(letter(), "A price for this period has been corrected.")
     assert "the readings" not in letter()
 
-    assert (
-        staff.post(f"/office/homes/{ANN}/move", data={"last_day": str(DAYS[0]), "save": "1"}).status_code
-        == 200
-    )
+    staff.post(f"/office/homes/{BOB}/move", data={"last_day": str(DAYS[0]), "save": "1"})
     write(town)
-    assert not lacking(letter(), "moved out or left us, and your last day is 30 December 2024.")
-    assert "A price" not in letter()
+    assert not lacking(letter(BOB), "moved out or left us, and your last day is 30 December 2024.")
+    assert "A price" not in letter(BOB) + letter(ANN)
 
 
 def test_the_overview_and_a_members_pages_follow_a_corrected_price(town, portal, staff, sign_in, monkeypatch):

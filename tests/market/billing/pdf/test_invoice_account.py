@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from market.billing.customers import Language
 from market.billing.invoicing.invoice_balance import InvoiceBalance
+from market.billing.invoicing.numbering import INVOICES_FOLDER
 from market.billing.pdf.invoice_pdf import draw_invoice
 from tests.market.billing.hamlet import CUSTOMERS
 from tests.market.billing.papers import codes_on, lacking, pages_of, printed, read_pdf, sample
@@ -20,7 +21,7 @@ def invoice(tmp_path):
     """Return a function that makes an invoice of `due_cents` with a balance."""
 
     def make(due_cents, customer=ANN, **balance):
-        issued = sample(tmp_path, customer=customer)
+        issued = sample(tmp_path, customer=customer, format=INVOICES_FOLDER.version)
         fields = {"previous_cents": 0, "payments_cents": 0, "set_off_cents": 0} | balance
         pay_cents = due_cents - fields["set_off_cents"]
         return replace(

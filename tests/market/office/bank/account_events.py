@@ -290,8 +290,9 @@ class Months:
     def compare_summary(self, new):
         """A run's summary has the amounts that its documents announce, and that its bank files move."""
         report = last_run(self.town)
-        assert [each.by_bank_cents for each in report.invoices] == [each.announced for each in new]
-        assert report.to_collect_cents - report.to_pay_out_cents == sum(each.announced for each in new)
+        assert [each.pay_cents for each in report.invoices] == [each.announced for each in new]
+        at_once_cents = report.to_pay_out_cents - report.after_debits_cents
+        assert report.to_collect_cents - at_once_cents == sum(each.announced for each in new)
         assert all(each.orders[0].cents == each.announced for each in new if each.orders)
         ordered = [each.orders[0].cents for each in new if each.orders]
         assert report.cents_by("debit") == sum(max(each, 0) for each in ordered)
