@@ -181,7 +181,11 @@ def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(offic
     for path, form, words in (
         ("bank/statement", {"file": (io.BytesIO(b"<a/>"), "mai.xml")}, "mai.xml: ist weder camt.053 noch"),
         ("bank/set-aside", {"movement": "<b>x"}, "den Umsatz &#39;&lt;b&gt;x&#39; gibt es nicht; entnehmen"),
-        ("bank/collect-again", {"invoice": "1"}, "Rechnung 1 von ann: kein Kontoauszug zeigt ihre"),
+        (
+            "bank/collect-again",
+            {"invoice": "1"},
+            "Rechnung 1 von Ann Müller (ann): kein Kontoauszug zeigt ihre",
+        ),
         ("bank/refund", {"invoice": "2"}, "Rechnung 2 von bob: dem Haushalt steht nichts zu"),
         ("bank/write-off", {"invoice": "9", "note": "x"}, "die Rechnung 9 gibt es nicht; vergleichen Sie"),
         (
