@@ -9,7 +9,9 @@ import pytest
 
 from market.commands.market.example import PASSWORD
 from market.homes.batch.compiled import cache_of_sources
+from market.storage.folder import Town
 from tests.market.portal.demos import SLOW_SHARING, running_demo
+from tests.market.portal.mail_server import named_mail_server
 from tests.market.portal.touring import STEPS, check_past, follow_tour, incomplete_duties, skip_to_own_bill
 from tests.market.portal.visitor import (
     buy_from_public_offer,
@@ -98,3 +100,12 @@ def test_a_visitor_trades_in_the_peer_to_peer_demo_and_their_agent_then_stops(tm
         assert last_by_agent_s < compared["slot_start_s"]
         rows = anna("/market/trades").count(">Traded automatically<")
         assert 3 <= rows <= 6, "one row for each day and direction"
+
+        with named_mail_server(Town(demo.folder), tmp_path_factory.mktemp("mail")) as inbox:
+            anna("/account/details/email", email="new@example.org", password=PASSWORD)
+            anna("/account/details/email/confirm", code=inbox.link().partition("code=")[2])
+            anna("/account/details/bank", iban="AT611904300234573201", mandate="1", password=PASSWORD)
+            staff = signed_in(demo.url, "staff", PASSWORD)
+            [request] = staff("/office/approvals.json")["requests"]
+            staff(f"/office/approvals/{request['number']}", decision="approved")
+            wait_for(lambda: any("3201" in each.get_content() for each in inbox), "the notice of the IBAN")
