@@ -12,7 +12,7 @@ from market.devices.settings import EvccSettings
 from market.home_app import evcc
 from market.home_app.addon.home import Stage
 from market.home_app.page.set_up.steps import answers, onward, page, the_home
-from market.home_app.page.set_up.wording import question_text, with_label
+from market.home_app.page.set_up.wording import local_number, question_text, with_label
 from market.home_app.reserve import RESERVE, proposed_percent, reserve_share
 from market.portal.language import gettext
 from market.typed_numbers import as_number
@@ -61,6 +61,7 @@ def link() -> ResponseReturnValue:
     proposed[RESERVE] = proposed_percent(draft.battery)
     fields = {name: question_text(SetupQuestion(name=name, text="")) for name in proposed}
     if "save" not in given:
+        proposed = {name: local_number(text) for name, text in proposed.items()}
         return page(template=TEMPLATE, fields=fields, given=proposed | {"url": settings.url})
     try:
         values |= {name: as_number(given.get(f"battery.{name}", "")) for name in SIZES}

@@ -12,7 +12,7 @@ from flask.typing import ResponseReturnValue
 from market.home_app.addon.home import Stage
 from market.home_app.alone.tariff import MAX_PERIODS, SOURCES, OwnTariff, tariff_of
 from market.home_app.page.set_up.steps import answers, onward, page, the_home
-from market.home_app.page.set_up.wording import tariff_labels
+from market.home_app.page.set_up.wording import local_number, tariff_labels
 from market.portal.language import gettext
 from market.typed_numbers import as_number
 from wattloom.errors import WattloomError
@@ -151,4 +151,4 @@ def _form_of(tariff: OwnTariff) -> dict[str, str]:
         values = start, end, f"{period.cents_per_kwh:.10g}"
         given |= {f"periods.{at}.{name}": each for name, each in zip(PERIOD_FIELDS, values, strict=True)}
         given |= {f"periods.{at}.{name}": str(getattr(period, name) or "") for name in OPTIONAL_PERIOD_FIELDS}
-    return given
+    return {name: local_number(text) for name, text in given.items()}

@@ -1,19 +1,30 @@
 """The set-up's questions, the check's steps and the errors, in the language of the request."""
 
+import re
 from pathlib import Path
 from typing import Final, cast
 
+from babel.numbers import get_decimal_symbol
 from markupsafe import Markup
 
 from market.agents.ports import DeviceError
 from market.devices.check_report import CheckStep
 from market.devices.home_assistant.api import STARTING
 from market.devices.home_assistant.profile import shipped_profiles
-from market.devices.home_assistant.setup import CUSTOM, OTHER_BATTERY, READ_ONLY, SetupChoice, SetupQuestion
+from market.devices.home_assistant.setup import (
+    CUSTOM,
+    MODEL,
+    OTHER_BATTERY,
+    READ_ONLY,
+    TEMPERATURES,
+    SetupChoice,
+    SetupQuestion,
+)
+from market.home_app.reserve import RESERVE
 from market.home_app.utility import NotAdmitted, PortalAway, WrongClock
 from market.households.kinds import DeviceName
 from market.portal.formats import power
-from market.portal.language import gettext, language, translated
+from market.portal.language import gettext, language, locale, translated
 from market.portal.today.device_words import WORDS_OF, device_name
 from market.translation import translate
 from network.client import NotAnswered
@@ -63,7 +74,13 @@ def is_time(question: SetupQuestion) -> bool:
 
 def answer_text(question: SetupQuestion) -> str:
     """Return the answer to show in a text field; a time has no seconds."""
-    return (question.default or "")[: 5 if is_time(question) else None]
+    text = (question.default or "")[: 5 if is_time(question) else None]
+    return local_number(text) if question.name in (*MODEL, *TEMPERATURES, RESERVE) else text
+
+
+def local_number(text: str) -> str:
+    """Return a number for a form's field with the reader's decimal sign. Any other text stays as it is."""
+    return text.replace(".", get_decimal_symbol(locale())) if re.fullmatch(r"-?\d+\.\d+", text) else text
 
 
 def question_text(question: SetupQuestion) -> str:

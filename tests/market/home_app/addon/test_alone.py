@@ -228,3 +228,5 @@ def test_the_form_takes_a_peak_charge_and_shows_it_again(client, home):
     assert (float(peak.per_kw_month), float(peak.least_kw)) == (4.45, 2.5)
     home.draft, home.is_alone, home._is_admitted = None, True, True
     assert 'name="peak_per_kw_month" value="4.45"' in client.get("/set-up/tariff").text
+    german = client.get("/set-up/tariff", headers={"Accept-Language": "de"}).text
+    assert 'name="peak_per_kw_month" value="4,45"' in german
