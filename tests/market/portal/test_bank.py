@@ -186,7 +186,7 @@ def test_a_german_clerk_is_refused_in_german_and_what_she_typed_stays_text(offic
             {"invoice": "1"},
             "Rechnung 1 von Ann Müller (ann): kein Kontoauszug zeigt ihre",
         ),
-        ("bank/refund", {"invoice": "2"}, "Rechnung 2 von bob: dem Haushalt steht nichts zu"),
+        ("bank/refund", {"invoice": "2"}, "Rechnung 2 von Bob Müller (bob): dem Haushalt steht nichts zu"),
         ("bank/write-off", {"invoice": "9", "note": "x"}, "die Rechnung 9 gibt es nicht; vergleichen Sie"),
         (
             "accounts/ann",
