@@ -293,6 +293,8 @@ def test_the_console_says_its_checks_certificates_and_contracts_in_german(consol
     network = text("/console/network")
     assert "das TLS-Zertifikat von" in network
     assert not re.search("the (TLS|certificate|authority)", network)
+    transaction = text(f"/console/blocks/{console.bill.billed.height}/0")
+    assert "Der Vertrag beschreibt diese Funktion auf Englisch" in transaction
     contracts = text("/console/contracts")
     for contract in console.auditor.get("/console/contracts.json").json["contracts"]:
         assert contract["summary"] not in contracts

@@ -33,6 +33,7 @@ def test_a_terminal_asks_for_the_tariff_if_the_family_names_no_portal(tmp_path):
     answers = ["", "Europe/Vienna", "", "", "30", "22:00-06:00 21; weekend 06:00-22:00 25", "8", "", ""]
     done = wattloom_home("init", tmp_path, "--ask", typed="\n".join(answers) + "\n")
     assert "without a market" in done.output, done.output
+    assert "for MQTT, add the tables [battery], [devices] and [devices.mqtt]" in done.output
     tariff = HomeFolder(tmp_path).settings().tariff
     assert (tariff.cents_per_kwh, tariff.spot_source, tariff.connection_kw) == (30, "", 14)
     assert tariff.periods[1] == PricePeriod(hours="06:00-22:00", days="weekend", cents_per_kwh=25)
