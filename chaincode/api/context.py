@@ -12,12 +12,21 @@ from chaincode.api.private_call import PrivateCall
 from chaincode.api.recall import Recall, WithDropped
 from chaincode.api.records import EnergyWh, PriceNanoPerWh, Record, TimeS, encode
 from chaincode.api.state import Overlay, State
-from chaincode.api.versions import BUILT_IN_CALLS_UNCAPPED, NEWEST_RULES
+from chaincode.api.versions import BUILT_IN_CALLS_UNCAPPED, NEWEST_RULES, VOTING_KEYS
 
 MAX_EVENTS = 1_000
 MAX_SCHEDULED = 1_000
 LEDGER_ROLE = "ledger"
 """The role of the ledger itself, under which timers run; no certificate can carry it (see `registry`)."""
+
+VOTER_ROLE = "consortium-voter"
+VOTING_FUNCTIONS = ("governance:propose", "governance:vote", "governance:withdraw")
+
+
+def require_within_vote(role: str, function: str, rules_version: int) -> None:
+    """Raise `Forbidden` if a voting key calls anything else, even a function that is open to all roles."""
+    if role == VOTER_ROLE and rules_version >= VOTING_KEYS and function not in VOTING_FUNCTIONS:
+        raise Forbidden(needed="another key: a voting key may only propose, vote and withdraw")
 
 
 class Mandate(Record, frozen=True, kw_only=True):

@@ -8,11 +8,11 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, TypeVar
 
-from chaincode.api.context import Caller, Context
+from chaincode.api.context import VOTER_ROLE, VOTING_FUNCTIONS, Caller, Context
 from chaincode.api.errors import Forbidden, InvalidArgument, UnknownFunction, UnreadableArgument, WrongKind
 from chaincode.api.private import accept_fields, may_have_fields
 from chaincode.api.records import MalformedRecord, Record, decode, encode, json_schema, require_plain
-from chaincode.api.versions import NEWEST_RULES, fields_after
+from chaincode.api.versions import NEWEST_RULES, VOTING_KEYS, fields_after
 
 F = TypeVar("F", bound=Callable[..., Record | None])
 Hook = TypeVar("Hook", bound=Callable[..., None])
@@ -174,6 +174,10 @@ class Contract:
             for name, function in self.functions.items()
             if function.since <= rules_version
         }
+        for name, function in functions.items():
+            if rules_version < VOTING_KEYS and f"{self.name}:{name}" in VOTING_FUNCTIONS:
+                roles = tuple(role for role in function.roles if role != VOTER_ROLE)
+                functions[name] = replace(function, roles=roles)
         return self._copy(self.version, functions)
 
     def _copy(self, version: int, functions: dict[str, Function]) -> "Contract":

@@ -11,7 +11,17 @@ from traceback import format_exception  # lint-chaincode: allow IMPORT for the l
 import msgspec
 
 from chaincode.api import keys, plugin_timers
-from chaincode.api.context import Block, BlockFull, Caller, Context, Event, Position, Scheduled, TimerWork
+from chaincode.api.context import (
+    Block,
+    BlockFull,
+    Caller,
+    Context,
+    Event,
+    Position,
+    Scheduled,
+    TimerWork,
+    require_within_vote,
+)
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import (
     BudgetExceeded,
@@ -182,6 +192,7 @@ def apply(
     ------
     ChaincodeError : refused; nothing was merged
     """
+    require_within_vote(ctx.caller.role, function, ctx.rules_version)
     contract, name = resolve(contracts, function)
     trial = Context(
         contract=contract.name,

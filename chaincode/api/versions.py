@@ -300,6 +300,15 @@ DEBT_INVOICES_BOOKED: Final = 10
 CURRENCIES_STATED: Final = 10
 """A utility states its currency. Parties of two organisations with different ones cannot trade or pay."""
 
+VOTING_KEYS: Final = 10
+"""A key with the role `consortium-voter` can propose, vote and withdraw, and nothing else."""
+
+UPGRADES_BY_DATE: Final = 10
+"""An upgrade can begin at a time instead of a height."""
+
+VOTES_REHEARSED: Final = 10
+"""Queries show what a proposal or a vote would do, before anybody signs it."""
+
 # Marks for the fields of records
 
 _SINCE: Final = "since_rules"

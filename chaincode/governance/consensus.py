@@ -12,7 +12,7 @@ from chaincode.api.context import Event
 from chaincode.api.execution import TIMERS_PER_BLOCK
 from chaincode.api.state import Overlay, Reader
 from chaincode.api.versions import VOTING_POWER_DOUBLED
-from chaincode.governance import keys, observers, quorum, rules, seats
+from chaincode.governance import keys, observers, quorum, rules, seats, upgrade_dates
 from chaincode.governance.errors import UpgradePlanned
 from chaincode.governance.messages import ValidatorsBelowMinimum
 from chaincode.governance.records import (
@@ -180,5 +180,6 @@ def begin_block(overlay: Overlay, block: Block, misbehaviour: Sequence[Misbehavi
     )
     record_misbehaviour(ctx, misbehaviour)
     rules.announce_rules(ctx)
+    upgrade_dates.follow_date(ctx)
     rules.settle_upgrade(ctx)
     return ctx.events

@@ -3,8 +3,14 @@
 The vote that passes a proposal also carries it out.
 """
 
+from typing import cast
+
+from msgspec.structs import replace
+
 from chaincode.accounts.contract import OVERSEERS
 from chaincode.api import Context, Contract, Page
+from chaincode.api.context import VOTER_ROLE
+from chaincode.api.state import Overlay
 from chaincode.api.versions import (
     BUILT_IN_TIMERS_KEPT,
     CAS_REPLACEABLE,
@@ -13,6 +19,8 @@ from chaincode.api.versions import (
     NAMED_PARAMETERS_ONLY,
     PLUGINS_GUARDED,
     PRIVATE_DATA,
+    UPGRADES_BY_DATE,
+    VOTES_REHEARSED,
 )
 from chaincode.governance import (
     admission,
@@ -29,6 +37,7 @@ from chaincode.governance import (
     readers,
     rules,
     seats,
+    upgrade_dates,
     validators,
 )
 from chaincode.governance.errors import NeedsVote
@@ -37,6 +46,7 @@ from chaincode.governance.messages import (
     Proposal,
     ProposalNumber,
     ProposalView,
+    Rehearsal,
     UpgradeView,
     Validators,
 )
@@ -103,6 +113,25 @@ def read_upgrade(ctx: Context) -> UpgradeView:
     )
 
 
+def rehearse(ctx: Context, request: Rehearsal) -> Proposal:
+    """Show the result of an organisation's call in the next block, or raise its refusal; change nothing.
+
+    Whether enough validators sign for a change of seats shows only in that block.
+    """
+    name = request.organisation
+    trial = replace(
+        ctx,
+        caller=replace(ctx.caller, party_id=f"{name}.admin", organisation=name, role=ADMIN),
+        block=replace(ctx.block, height=ctx.block.height + 1, hash="0" * 64),
+        overlay=Overlay(ctx.overlay),
+        read_only=False,
+        recall=None,
+        events=[],
+        scheduled=[],
+    )
+    return cast("Proposal", governance.functions[request.function].run(trial, request.arguments))
+
+
 def add_organisation(ctx: Context, request: Organisation) -> None:
     """Admit an organisation without a vote. Only an organisation that is the sole voter may do this.
 
@@ -141,9 +170,9 @@ governance = Contract(
 
 ADMIN = "consortium-admin"
 
-governance.transaction(roles=[ADMIN])(proposals.propose)
-governance.transaction(roles=[ADMIN])(proposals.vote)
-governance.transaction(roles=[ADMIN])(proposals.withdraw)
+governance.transaction(roles=[ADMIN, VOTER_ROLE])(proposals.propose)
+governance.transaction(roles=[ADMIN, VOTER_ROLE])(proposals.vote)
+governance.transaction(roles=[ADMIN, VOTER_ROLE])(proposals.withdraw)
 governance.transaction(roles=[ADMIN])(add_organisation)
 governance.transaction(roles=[ADMIN])(add_manufacturer)
 governance.transaction(roles=[ADMIN])(validators.take_seat)
@@ -171,5 +200,8 @@ governance.query(since=MEMBERS_LEAVE_IN_ORDER)(observers.read_observer_owners)
 governance.query(roles=OVERSEERS, since=MEMBERS_LEAVE_IN_ORDER)(leaving.read_departure)
 governance.query(since=PRIVATE_DATA)(readers.list_readers)
 governance.query()(read_upgrade)
+governance.query(since=UPGRADES_BY_DATE)(upgrade_dates.read_upgrade_date)
+governance.query(since=VOTES_REHEARSED)(rules.read_support)
+governance.query(roles=OVERSEERS, since=VOTES_REHEARSED)(rehearse)
 governance.query(since=PLUGINS_GUARDED)(plugins.read_plugin_budget)
 governance.query()(plugins.read_builds)  # under all rules, because operators need it before an upgrade

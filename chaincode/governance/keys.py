@@ -41,6 +41,15 @@ def rules(from_height: int) -> str:
     return keys.join("rules", keys.number(from_height))
 
 
+PLANNED_DATE = "planned-date"
+"""The time at which the planned upgrade begins, until that time has come."""
+
+
+def proposed_date(number: int) -> str:
+    """`proposed_date/<number>`: the time at which the upgrade of a proposal would begin."""
+    return keys.join("proposed_date", keys.number(number))
+
+
 ROLL_CALL = "roll-call"
 """Validators that have signed shortly before an upgrade."""
 

@@ -4,7 +4,7 @@ Each kind of action has a record of its own; `type` names the kind.
 """
 
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Literal
 
 from msgspec import UNSET, Meta, UnsetType, field
 
@@ -16,6 +16,7 @@ from chaincode.api.versions import (
     MEMBERS_LEAVE_IN_ORDER,
     PLUGIN_RIGHTS_DECLARED,
     PLUGINS_GUARDED,
+    UPGRADES_BY_DATE,
     since,
 )
 from chaincode.governance.records import (
@@ -213,6 +214,7 @@ class Propose(Record, frozen=True, kw_only=True):
     Fields
     ------
     rights : for each plug-in of an `upgrade`, the other contracts that it may use
+    begins_at_s : the time of an `upgrade`, which makes its height an estimate; the vote ends by then
     """
 
     action: AnyAction
@@ -221,6 +223,7 @@ class Propose(Record, frozen=True, kw_only=True):
     rights: Annotated[dict[ContractName, list[ContractName]] | UnsetType, since(PLUGIN_RIGHTS_DECLARED)] = (
         UNSET
     )
+    begins_at_s: Annotated[TimeS | UnsetType, since(UPGRADES_BY_DATE)] = UNSET
 
 
 class ProposedAction(Record, frozen=True, kw_only=True):
@@ -242,6 +245,14 @@ class KnownAction(Record, frozen=True, kw_only=True):
     action: Action | RemoveManufacturer | SetPluginBudget
     text: Text
     meters: int = 0
+
+
+class Rehearsal(Record, frozen=True, kw_only=True):
+    """A call that an organisation may sign next, with the JSON of its argument."""
+
+    organisation: Name
+    function: Literal["propose", "vote", "withdraw"]
+    arguments: bytes
 
 
 class CastVote(Record, frozen=True, kw_only=True):

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api import ChaincodeError, Context, Forbidden
@@ -23,6 +24,7 @@ from chaincode.governance import (
     plugin_rights,
     plugins,
     rules,
+    upgrade_dates,
     validators,
 )
 from chaincode.governance.errors import AlreadyVoted, ProposalClosed, TooFewSigning, TooManyProposals
@@ -106,6 +108,10 @@ def propose(ctx: Context, request: Propose, sent_json: bytes) -> Proposal:
     number = 1 if last is None else last.number + 1
     action, text = later_actions.record_action(ctx, number, request)
     text = plugin_rights.record_rights(ctx, number, request, text)
+    text = upgrade_dates.record_date(ctx, number, request, text)
+    expires_at_s = ctx.block_time_s + request.open_for_s
+    if request.begins_at_s is not UNSET:
+        expires_at_s = min(expires_at_s, request.begins_at_s)
     if named:
         parameters.record_changes(ctx, number, named)
     proposal = Proposal(
@@ -115,7 +121,7 @@ def propose(ctx: Context, request: Propose, sent_json: bytes) -> Proposal:
         action=action,
         text=text,
         opened_at_s=ctx.block_time_s,
-        expires_at_s=ctx.block_time_s + request.open_for_s,
+        expires_at_s=expires_at_s,
     )
     _put_opened(ctx, proposal)
     return proposal
@@ -221,13 +227,15 @@ def _announce_vote(ctx: Context, cast: Vote, tally: Tally, *, number: int) -> No
 def _carry_out(ctx: Context, proposal: Proposal) -> Proposal:
     """Execute a passed proposal's action, and close it as executed or, if permanently refused, as failed."""
     ctx.emit("proposal_passed", proposal)
+    action = later_actions.load_action(ctx, proposal).action
     try:
-        execute_action(ctx, later_actions.load_action(ctx, proposal).action)
+        execute_action(ctx, upgrade_dates.with_present_estimate(ctx, proposal.number, action))
     except TooFewSigning:
         raise
     except ChaincodeError as refusal:
         return _close(ctx, replace(proposal, failure=refusal.code), Status.FAILED)
     plugin_rights.grant_rights(ctx, proposal)
+    upgrade_dates.plan_date(ctx, proposal.number)
     executed = _close(ctx, proposal, Status.EXECUTED)
     if isinstance(proposal.action, messages.SetParameters):
         parameters.refresh_open_proposals(ctx)

@@ -267,6 +267,13 @@ def support_of(ctx: Context, plan: Rules, signers: Sequence[bytes] | None = None
     )
 
 
+def read_support(ctx: Context, upgrade: Upgrade) -> Support:
+    """Show which organisations have declared all that an upgrade would need."""
+    before = rules_in_force(ctx.state, ctx.block.height)
+    version = upgrade.version or before.version
+    return support_of(ctx, Rules(version=version, from_height=ctx.block.height + 1, plugins=upgrade.plugins))
+
+
 def _digests(software: Software, plan: Rules, before: Rules) -> tuple[str, ...] | None:
     """Return the digests of an upgrade's new plug-ins, or None if the software lacks part of the upgrade."""
     installed = {(each.name, each.version): each.digest for each in software.plugins}
@@ -282,6 +289,8 @@ def _emit_upgraded(ctx: Context, rules: Rules) -> None:
 
 def _forget_plan(ctx: Context, plan: Rules) -> None:
     ctx.state.delete(keys.rules(plan.from_height))
+    if ctx.state.exists(keys.PLANNED_DATE):
+        ctx.state.delete(keys.PLANNED_DATE)
     ctx.emit("upgrade_cancelled", plan)
 
 

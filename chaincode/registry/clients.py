@@ -94,7 +94,7 @@ def delegate_parties(ctx: Context, request: Parties) -> None:
     Raises
     ------
     Forbidden : a market's issuing CA has certified the caller, or a party is of another organisation
-    InvalidArgument : a party has the name or the role of an administrator
+    InvalidArgument : a party has the name or the role of an administrator, or a voting key
     """
     # CHECK
     if origins.is_limited(ctx):
@@ -103,7 +103,8 @@ def delegate_parties(ctx: Context, request: Parties) -> None:
         require_own(ctx, organisation_of(party_id))
         client = acting_client(ctx, party_id)
         is_administrator = client and client.role == origins.ADMIN_ROLE and not _is_outdated(ctx, client)
-        if is_administrator or origins.is_administrators_name(party_id):
+        is_voter = ctx.state.exists(keys.voter(ctx.caller.organisation, party_id))
+        if is_administrator or is_voter or origins.is_administrators_name(party_id):
             raise InvalidArgument(reason=f"{party_id} is an administrator, which no market may manage")
     # WRITE
     for party_id in request.party_ids:

@@ -11,6 +11,7 @@ from chaincode.api.versions import (
     MARKET_CAS_LIMITED,
     ORDER_BATCHES,
     SERVERS_PUBLISHED,
+    VOTING_KEYS,
 )
 from chaincode.registry import (
     agents,
@@ -22,6 +23,7 @@ from chaincode.registry import (
     organisations,
     removals,
     servers,
+    voting_keys,
 )
 
 registry = Contract("registry", summary="Organisations, clients, homes, manufacturers and meters.")
@@ -56,3 +58,5 @@ registry.transaction(roles=["registrar"], since=LOG_HEADS)(change_logs.record_lo
 registry.query(roles=["registrar", "auditor"], since=LOG_HEADS)(change_logs.list_log_heads)
 registry.transaction(roles=["utility"], since=SERVERS_PUBLISHED)(servers.publish_servers)
 registry.query(since=SERVERS_PUBLISHED)(servers.list_servers)
+registry.transaction(roles=["registrar"], since=VOTING_KEYS)(voting_keys.enrol_voting_key)
+registry.query(since=VOTING_KEYS)(voting_keys.list_voting_keys)

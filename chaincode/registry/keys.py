@@ -137,3 +137,8 @@ def delegation(party_id: str) -> str:
 def limited_revocation(organisation: str, client_id: str) -> str:
     """`limited_revocation/<organisation>/<client>`: a market has revoked this certificate before its use."""
     return keys.join("limited_revocation", organisation, client_id)
+
+
+def voter(organisation: str, party_id: str) -> str:
+    """`voter/<organisation>/<party>`: the voting key that was last enrolled for a party."""
+    return keys.join("voter", organisation, party_id)

@@ -6,6 +6,7 @@ from itertools import islice
 from typing import TypeVar
 
 from chaincode.api import keys
+from chaincode.api.context import require_within_vote
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import LEDGER, failed, is_bug
 from chaincode.api.records import Record, encode
@@ -108,7 +109,7 @@ class Admission:
 
         Raises
         ------
-        LedgerRefusal, MembershipRefusal : in the order of the steps
+        LedgerRefusal, MembershipRefusal, Forbidden : in the order of the steps
         JudgementFailed : a bug of ours, which no bytes may turn into the end of a node
         """
         try:
@@ -140,6 +141,7 @@ class Admission:
         # (4) by a member
         client = admit(overlay, tx.creator, tx.certificates, at_s=time_s, rules_version=rules_version)
         self._check_signature(client.public_key, tx)  # (5) who signed these bytes
+        require_within_vote(client.role, tx.function, rules_version)  # (6) which also bars it from reading
         return client
 
     def _check_signature(self, public_key: bytes, tx: SignedTransaction) -> None:

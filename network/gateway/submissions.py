@@ -26,7 +26,15 @@ from wattloom.rpc.border import Receive, Send
 from wattloom.rpc.calls import CALL, Turns
 
 OFFICER_ROLES = frozenset(
-    ("consortium-admin", "coordinator", "meter-agent", "registrar", "settlement-agent", "utility")
+    (
+        "consortium-admin",
+        "consortium-voter",
+        "coordinator",
+        "meter-agent",
+        "registrar",
+        "settlement-agent",
+        "utility",
+    )
 )
 """The roles in which an organisation runs its market and votes."""
 

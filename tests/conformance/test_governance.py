@@ -7,6 +7,8 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Party
 from chaincode.api import Page
+from chaincode.api.context import VOTER_ROLE
+from chaincode.api.records import encode
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.auction.guests import Guests
 from chaincode.escrow.hold_nodes import TermStatus
@@ -25,11 +27,13 @@ from chaincode.governance.messages import (
     ProposalView,
     Propose,
     ProposedAction,
+    Rehearsal,
     ReinstateValidator,
     RemoveValidator,
     SetObservers,
     SetParameters,
     Status,
+    Support,
     TakeSeat,
     Upgrade,
     UpgradeView,
@@ -44,7 +48,9 @@ from chaincode.governance.records import (
     ObserverOwners,
     Software,
 )
+from chaincode.governance.upgrade_dates import UpgradeDate, UpgradeRef
 from chaincode.registry.records import LastDay, Manufacturer, Organisation, OrganisationId
+from chaincode.registry.voting_keys import VotingCertificate, VotingKeys
 from network.chain.block import Block
 from network.chain.validator_key import ValidatorKey
 from network.client import Refused
@@ -236,6 +242,25 @@ def test_an_upgrade_is_planned_in_time_and_can_be_cancelled(assembly, north):
     finally:
         assembly.carry(CancelUpgrade())
     assert north.query("governance:read_upgrade", None, UpgradeView).planned is None
+
+
+def test_a_voting_key_proposes_an_upgrade_by_date_and_can_do_nothing_else(town, north):
+    ann = town.member("voter-ann", VOTER_ROLE)
+    certificate = VotingCertificate(party_id=ann.party_id, chain=list(ann.identity.chain))
+    town.member("desk", "registrar").submit("registry:enrol_voting_key", certificate)
+    listed = north.query("registry:list_voting_keys", OrganisationId(organisation="north"), VotingKeys)
+    assert ann.party_id in [key.party_id for key in listed.keys]
+    upgrade = Upgrade(version=NEXT_RULES + 5, from_height=MUCH_LATER)
+    assert north.query("governance:read_support", upgrade, Support).organisations == []
+    wish = Propose(action=upgrade, begins_at_s=town.client().describe().block_time_s + 86_400)
+    rehearsal = Rehearsal(organisation="north", function="propose", arguments=encode(wish))
+    foreseen = north.query("governance:rehearse", rehearsal, Proposal)
+    made = ann.submit("governance:propose", wish, Proposal).result
+    assert (made.text, made.expires_at_s) == (foreseen.text, wish.begins_at_s)
+    date = north.query("governance:read_upgrade_date", UpgradeRef(number=made.number), UpgradeDate)
+    assert date.begins_at_s == wish.begins_at_s
+    ann.submit("governance:withdraw", ProposalNumber(number=made.number))
+    assert ann.refusal("accounts:open", Party(party_id=ann.party_id)).code == "FORBIDDEN"
 
 
 def test_who_has_new_contracts_is_declared_and_shown(assembly, north):

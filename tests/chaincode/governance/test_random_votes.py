@@ -11,8 +11,10 @@ from fractions import Fraction
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
+from msgspec import UNSET
 
 from chaincode.api import ChaincodeError
+from chaincode.api.context import VOTER_ROLE
 from chaincode.governance.consensus import rules_at
 from chaincode.governance.messages import (
     AddOrganisation,
@@ -20,6 +22,7 @@ from chaincode.governance.messages import (
     CancelUpgrade,
     CastVote,
     Proposal,
+    ProposalNumber,
     Propose,
     ReinstateValidator,
     RemoveOrganisation,
@@ -32,6 +35,8 @@ from chaincode.governance.messages import (
 from chaincode.governance.records import Admission, MarketRules, SeatStatus, Software
 from chaincode.governance.rules import ROLL_CALL_BLOCKS, planned_rules
 from chaincode.governance.seats import all_seats, governance_of
+from chaincode.registry.records import LastDay, Organisation
+from chaincode.testing import caller
 from tests.chaincode.governance.world import Consortium, admin, authority, evidence, key, node_id, seat
 
 ORGANISATIONS = [f"o{number}" for number in range(8)]
@@ -40,6 +45,10 @@ HARMLESS = SetParameters(market=MarketRules(gate_closure_s=60))
 
 draws = st.integers(0, 2**32)
 """One cheap draw per step; histories stay long enough to get somewhere."""
+
+
+def voter(organisation):
+    return caller(f"{organisation}.voter-ann", VOTER_ROLE)
 
 
 class Town(Consortium):
@@ -89,7 +98,10 @@ class Votes(RuleBasedStateMachine):
         """Propose something, and vote on what is open; most are in favour, so that much is carried out."""
         dice = self.dice(draw)
         proposer, action = dice.choice([*self.power()] * 3 + ORGANISATIONS), self.any_action(dice)
-        if self.call(proposer, "propose", Propose(action=action, open_for_s=600)) is not None:
+        is_dated = isinstance(action, Upgrade) and dice.random() < 0.5
+        begins_at_s = self.ledger.time_s + 300 if is_dated else UNSET
+        wish = Propose(action=action, open_for_s=600, begins_at_s=begins_at_s)
+        if self.call(proposer, "propose", wish, dice.choice([admin, voter])) is not None:
             assert proposer in self.power()
             self.proposed += 1
         if dice.random() < 0.2:
@@ -108,7 +120,7 @@ class Votes(RuleBasedStateMachine):
         for offer in offers:
             if offer.seat.public_key not in self.ledger.running() and dice.random() < 0.4:
                 self.ledger.down.add(offer.seat.public_key)
-        calls = [self.ledger.taking(offer.seat.node, self.name_of(offer.seat.public_key)) for offer in offers]
+        calls = [self.taking(offer) for offer in offers]
         self.ledger.together(*dice.sample(calls, k=dice.randint(1, len(calls))))
 
     @rule(draw=draws)
@@ -144,6 +156,33 @@ class Votes(RuleBasedStateMachine):
         version = dice.choice([2, 3])
         for who in dice.sample(sorted(self.power()), k=3):
             self.ledger.install(who, version)
+
+    @rule(draw=draws)
+    def use_voting_key(self, draw):
+        """Let a voting key try for more than its organisation's one vote, which changes nothing."""
+        dice = self.dice(draw)
+        who = dice.choice(ORGANISATIONS)
+        for number in self.open()[-2:]:
+            self.cast(number, who, approve=dice.random() < 0.9, signer=voter)
+            self.cast(number, who, approve=True, signer=dice.choice([voter, admin]))
+        before = self.ledger.contract_state()
+        attempts = [
+            ("declare_software", Software(versions=[1, 2, 3, 999])),
+            ("name_last_day", LastDay(day=1)),
+            ("add_organisation", Organisation(organisation="o9", ca_certificate=authority("o9").certificate)),
+            *(("take_seat", self.taking(offer).argument) for offer in self.ledger.validators().offers),
+            *(
+                ("withdraw", ProposalNumber(number=number))
+                for number in self.open()
+                if self.ledger.read(number).proposal.organisation != who
+            ),
+        ]
+        assert self.call(who, *dice.choice(attempts), signer=voter) is None
+        assert self.refusal == "FORBIDDEN"
+        assert self.ledger.contract_state() == before
+
+    def taking(self, offer):
+        return self.ledger.taking(offer.seat.node, self.name_of(offer.seat.public_key))
 
     def unless_too_many(self, public_key):
         """Stop a node and return True, if the others can go on without it.
@@ -205,19 +244,19 @@ class Votes(RuleBasedStateMachine):
         seats = self.ledger.validators().seats
         return Counter(each.organisation for each in seats if each.status is SeatStatus.ACTIVE)
 
-    def call(self, who, function, argument):
+    def call(self, who, function, argument, signer=admin):
         """Submit, and return None on a refusal."""
         try:
-            return self.ledger.call(admin(who), f"governance:{function}", argument, Proposal)
+            return self.ledger.call(signer(who), f"governance:{function}", argument, Proposal)
         except ChaincodeError as refusal:
             self.refusal = refusal.code
             return None
 
-    def cast(self, number, who, *, approve):
+    def cast(self, number, who, *, approve, signer=admin):
         """Vote, and see that exactly what more than two thirds of the seats want passes."""
         power, was_open = self.power(), self.status(number) is Status.OPEN
         votes = {each.organisation: each.approve for each in self.ledger.read(number).votes}
-        voted = self.call(who, "vote", CastVote(number=number, approve=approve))
+        voted = self.call(who, "vote", CastVote(number=number, approve=approve), signer)
         if voted is None:
             may_vote = who in power and was_open and who not in votes
             assert not may_vote or self.refusal == "TOO_FEW_SIGNING"
