@@ -245,11 +245,7 @@ def load_pem(path: Path) -> tuple[bytes, ...]:
     """Read all certificates of a PEM file as DER; raise `KeyFileError` if there are none."""
     content = files.read_public(path)
     try:
-        with malformed_is_ours():
-            # PowerShell writes UTF-16. Dropping its zero bytes also reads a chain joined from mixed files.
-            chain = tuple(map(base64.b64decode, _PEM_CERTIFICATE.findall(content.replace(b"\0", b""))))
-            for certificate in chain or (b"",):  # a file without any is refused too
-                x509.load_der_x509_certificate(with_positive_serial(certificate))
+        return parse_pem(content)
     except IdentityRejected as error:
         problem = Message("%(path)s: holds no readable PEM certificates", path=path)
         if content.startswith(_DER_START):
@@ -257,4 +253,13 @@ def load_pem(path: Path) -> tuple[bytes, ...]:
                 "convert a binary certificate with `openssl x509 -inform DER -in FILE -out NEW.pem`"
             )
         raise KeyFileError(problem) from error
+
+
+def parse_pem(content: bytes) -> tuple[bytes, ...]:
+    """Return all certificates of a PEM text as DER; raise `IdentityRejected` if there are none."""
+    with malformed_is_ours():
+        # PowerShell writes UTF-16. Dropping its zero bytes also reads a chain joined from mixed files.
+        chain = tuple(map(base64.b64decode, _PEM_CERTIFICATE.findall(content.replace(b"\0", b""))))
+        for certificate in chain or (b"",):  # a file without any is refused too
+            x509.load_der_x509_certificate(with_positive_serial(certificate))
     return chain

@@ -1,5 +1,6 @@
 """A member's side of a joining: it checks the application, votes, and records the newcomer's address."""
 
+from collections.abc import Sequence
 from hashlib import sha256
 from pathlib import Path
 
@@ -19,7 +20,7 @@ from chaincode.governance.records import Admission
 from identity import files
 from identity.credentials import to_pem
 from network.client import Client, list_all
-from network.consortium.addresses import address_of, other_nodes, record_addresses, set_peer
+from network.consortium.addresses import NodeAddress, other_nodes, record_addresses, set_peer
 from network.consortium.errors import JoiningRefused
 from network.consortium.gateways import root_certificates
 from network.consortium.governance import (
@@ -32,33 +33,44 @@ from network.consortium.governance import (
 from network.consortium.joining import Application
 from network.consortium.layout import MAX_PORT, NetworkFolder, write_whole
 from network.consortium.parts import read_file, verify_part
-from network.consortium.removing import name_observers
+from network.consortium.removing import known_nodes, name_observers
 from network.consortium.spec import PORTS_PER_NODE
 
 
 def read_application(network: NetworkFolder, path: Path, *, fingerprint: str) -> Application:
     """Read and verify an application. May raise `JoiningRefused` or `FoundingRefused`."""
     application = read_file(path, Application)
+    known = known_nodes(network)
+    verify_application(application, fingerprint=fingerprint, genesis_hash=network.genesis().hash, known=known)
+    return application
+
+
+def verify_application(
+    application: Application, *, fingerprint: str, genesis_hash: bytes, known: Sequence[NodeAddress]
+) -> None:
+    """Raise `JoiningRefused` or `FoundingRefused` unless an application is the newcomer's, and fits."""
     name = application.signed.founder.organisation
     verify_part(application.terms, application.signed)  # (1) signed by every key that it names
     if not is_same_fingerprint(fingerprint, application.fingerprint):  # (2) made by the newcomer
         raise JoiningRefused(
-            f"{path} does not have the fingerprint that you gave: check all 32 digits; if they are right, "
-            f"this file is not from {name}, so warn the other members"
+            "the application does not have the fingerprint that you gave: check all 32 digits; if they are "
+            "right, this file is not from %(name)s, so warn the other members",
+            name=name,
         )
-    if application.terms.genesis_hash != network.genesis().hash.hex():  # (3) for this network
+    if application.terms.genesis_hash != genesis_hash.hex():  # (3) for this network
         raise JoiningRefused(
-            f"{name} has applied to a network with another genesis: send it a new invitation"
+            "%(name)s has applied to a network with another genesis: send it a new invitation", name=name
         )
     if len(application.signed.founder.nodes) != 1 or application.terms.first_port > MAX_PORT - PORTS_PER_NODE:
-        raise JoiningRefused(f"{path} must name exactly one node, with valid ports")
+        raise JoiningRefused("the application must name exactly one node, with valid ports")
     new = application.address
-    for known in (*map(address_of, network.nodes()), *other_nodes(network)):  # (4) in nobody else's name
-        if known.node == new.node and known.node_id != new.node_id:
+    for other in known:  # (4) in nobody else's name
+        if other.node == new.node and other.node_id != new.node_id:
             raise JoiningRefused(
-                f"another node is already called {new.node}: {name} must choose another name"
+                "another node is already called %(node)s: %(name)s must choose another name",
+                node=new.node,
+                name=name,
             )
-    return application
 
 
 def unknown_roots(network: NetworkFolder, application: Application) -> int:
@@ -143,6 +155,8 @@ def _require_not_removed(client: Client, organisation: str) -> None:
             removal = proposal.number if isinstance(action, RemoveOrganisation) else None
     if removal is not None:
         raise JoiningRefused(
-            f"{organisation} was removed by proposal {removal}: to readmit it, propose `add_organisation` "
-            "with the CA that it had, or let it apply under another name"
+            "%(name)s was removed by proposal %(number)s: to readmit it, propose `add_organisation` with "
+            "the CA that it had, or let it apply under another name",
+            name=organisation,
+            number=removal,
         )

@@ -75,7 +75,7 @@ def add_observer_command(
 ) -> None:
     """Create an observer: a node that follows the chain without voting.
 
-    It also prints the proposals that admit the node, and that make it a validator.
+    It also prints the commands that propose it as an observer and as a validator, each with its JSON.
     """
     from chaincode.api.records import encode
     from network.consortium import add_node
@@ -92,12 +92,14 @@ def add_observer_command(
     begins = "a snapshot of the others" if settings.state_sync else "the chain's first block"
     typer.echo(f"node {added.node.name} in {added.node.path}; it begins with {begins}")
     typer.echo(f"start it with: wattloom network start {quote(str(network))} {added.node.name}")
-    propose = f"wattloom network propose {quote(str(network))} - --as ORGANISATION"
-    typer.echo(f"where observers are listed, hand this to: {propose}")
+    propose = f"wattloom network propose {quote(str(network))}"
+    name = added.node.name
+    typer.echo(f"where observers are listed, run: {propose} set_observers add={name} --as ORGANISATION")
     typer.echo(encode(added.to_observe))
     replaced = added.to_validate.instead_of
     place = f"the validator in place of {replaced}" if replaced else "a validator"
-    typer.echo(f"to make it {place} later, hand this to: {propose}")
+    fields = f"node={name} instead_of={replaced}" if replaced else f"node={name}"
+    typer.echo(f"to make it {place} later, run: {propose} add_validator {fields} --as ORGANISATION")
     typer.echo(encode(added.to_validate))
     typer.echo(f"and after the vote: wattloom network take-seat {network} {added.node.name}")
 
@@ -195,7 +197,8 @@ def restore_command(
     typer.echo(f"{found.name} is restored; what stood there before is kept in {network / restore.REPLACED}")
     typer.echo(f"its key signs nothing up to {signed}")
     if new_validator_key:
-        typer.echo(f"hand this to: wattloom network propose {network} - --as ORGANISATION")
+        action = f"reinstate_validator node={found.name}"
+        typer.echo(f"now run: wattloom network propose {quote(str(network))} {action} --as ORGANISATION")
         typer.echo(encode(restore.to_renew_key(found)))
         typer.echo(f"and after the vote: wattloom network take-seat {network} {found.name}")
 
@@ -254,7 +257,16 @@ app = Commands(
         "Leave a network": ("leave", "checklist", "remove-member"),
         "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs", "renew", "set-host"),
         "Backup and disk": ("backup", "recovery-code", "restore", "use-snapshot", "rollback", "compact"),
-        "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
+        "Votes and upgrades": (
+            "proposals",
+            "actions",
+            "propose",
+            "vote",
+            "withdraw",
+            "voting-key",
+            "take-seat",
+            "readiness",
+        ),
         "Private data": ("declare-readers", "private-data"),
         "Replace a stolen CA": ("replace-ca", "approve-ca", "adopt-ca"),
     },
@@ -524,6 +536,8 @@ app.command("export")(export_command)
 app.command("from-solo")(from_solo_command)
 app.command("readiness")(governance_commands.readiness_command)
 app.command("proposals")(governance_commands.proposals_command)
+app.command("actions")(governance_commands.actions_command)
+app.command("voting-key")(governance_commands.voting_key_command)
 app.command("propose")(governance_commands.propose_command)
 app.command("vote")(governance_commands.vote_command)
 app.command("withdraw")(governance_commands.withdraw_command)

@@ -9,11 +9,12 @@ ConsortiumError
 ├── NodeFailed      a node was started and did not get ready, or does not stop
 ├── RestoreRefused  a backup must not take the place of what is there
 ├── SeatNotTaken    a node cannot take a validator's seat as things stand
+├── FieldRefused    a field of an action's form cannot be used
 └── ProposalMalformed  an action that is to be proposed is no action
 """
 
 from wattloom.errors import WattloomError
-from wattloom.messages import TranslatedError
+from wattloom.messages import Message, Text, TranslatedError, message_of, prefixed
 
 
 class ConsortiumError(WattloomError):
@@ -28,7 +29,7 @@ class FoundingRefused(ConsortiumError):
     """A part or a founding file is altered, incomplete, or not what was agreed; nothing was changed."""
 
 
-class JoiningRefused(ConsortiumError):
+class JoiningRefused(ConsortiumError, TranslatedError):
     """An invitation or application does not fit, or the vote has not passed; nothing was changed."""
 
 
@@ -54,3 +55,12 @@ class ProposalMalformed(ConsortiumError):
 
 class LeavingRefused(ConsortiumError, TranslatedError):
     """A member cannot leave, or be removed, as things stand."""
+
+
+class FieldRefused(ConsortiumError):
+    """A field of an action's form cannot be used. A command gives its name, and a page its `label`."""
+
+    def __init__(self, name: str, label: Message, problem: Text | Exception) -> None:
+        super().__init__(prefixed(name, problem))
+        self.label = label
+        self.problem = message_of(problem)

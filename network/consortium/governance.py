@@ -10,7 +10,7 @@ import msgspec
 
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
-from chaincode.api.versions import PLUGIN_RIGHTS_DECLARED
+from chaincode.api.versions import PLUGIN_RIGHTS_DECLARED, UPGRADES_BY_DATE, VOTES_REHEARSED
 from chaincode.governance.errors import AlreadyVoted, ProposalClosed, TooFewSigning
 from chaincode.governance.later_actions import PLACEHOLDER
 from chaincode.governance.messages import (
@@ -23,11 +23,13 @@ from chaincode.governance.messages import (
     ProposalView,
     Propose,
     ProposedAction,
+    Rehearsal,
     SetParameters,
     Status,
     Upgrade,
     UpgradeView,
 )
+from chaincode.governance.upgrade_dates import UpgradeDate, UpgradeRef
 from chaincode.registry.errors import UnknownOrganisation
 from identity import files
 from identity.credentials import ClientIdentity
@@ -40,6 +42,7 @@ from wattloom.ports import LOOPBACK
 TIMEOUT_S = 20.0
 """How long the gateways are retried, s. It covers a few consensus rounds with validators down."""
 AGAIN_AFTER_S = 0.2
+LAG_S = 1.0
 
 Progress = Callable[[str], None]
 R = TypeVar("R", bound=Record)
@@ -162,7 +165,7 @@ def _gateway_address(node: NodeFolder) -> str:
     return f"{LOOPBACK if on_loopback else settings.host}:{settings.ports.gateway}"
 
 
-FORMS = "docs/reference/functions/governance.md has the actions and their fields"
+FORMS = "`wattloom network actions` shows how to propose without JSON"
 
 
 def read_proposal(action: bytes, *, where: str, text: str, open_for_s: int) -> Propose:
@@ -193,6 +196,31 @@ def unknown_rights(wish: Propose, ledger: Description) -> list[str]:
         return []
     plugins = wish.action.plugins.items()
     return [f"{name} {version}" for name, version in plugins if (name, version) not in ledger.plugins]
+
+
+def rehearse(client: Client, organisation: str, function: str, arguments: bytes) -> Proposal | None:
+    """Return what `propose`, `vote` or `withdraw` would, or raise its `Refused`. None before rules 10."""
+    if client.describe().rules_version < VOTES_REHEARSED:
+        return None
+    request = {"organisation": organisation, "function": function, "arguments": arguments}
+    try:
+        return client.evaluate("governance:rehearse", msgspec.convert(request, Rehearsal), Proposal)
+    except Refused:
+        time.sleep(LAG_S)  # the gateway may lack the block that another member has just seen
+        return client.evaluate("governance:rehearse", msgspec.convert(request, Rehearsal), Proposal)
+
+
+def upgrade_time_s(client: Client, number: int | None = None) -> int | None:
+    """Return the time at which a proposal's upgrade begins, or else the planned one; None if it has none."""
+    if client.describe().rules_version < UPGRADES_BY_DATE:
+        return None
+    return client.evaluate("governance:read_upgrade_date", UpgradeRef(number=number), UpgradeDate).begins_at_s
+
+
+def awaited_voters(view: ProposalView) -> list[str]:
+    """Return the electors that can still vote on a proposal."""
+    voted = {vote.organisation for vote in view.votes}
+    return [name for name in view.electors if name not in voted and view.proposal.status is Status.OPEN]
 
 
 def support(client: Client, action: Action, text: str, tell: Progress) -> bool:
@@ -290,6 +318,14 @@ def outcome(view: ProposalView) -> str:
 def _votes(view: ProposalView) -> str:
     against = f", {view.no} against" if view.no else ""
     return f"{view.yes} of {view.needed}{against}"
+
+
+def describe_votes(view: ProposalView) -> str:
+    """Say who has voted on an open proposal, who has not, and until when they can."""
+    cast = ", ".join(f"{vote.organisation} {'yes' if vote.approve else 'no'}" for vote in view.votes)
+    awaited = ", ".join(awaited_voters(view))
+    deadline = _moment(view.proposal.expires_at_s)
+    return f"voted: {cast or 'nobody'}; not yet: {awaited or 'nobody'}; open until {deadline} UTC"
 
 
 def _moment(time_s: int) -> str:

@@ -3,9 +3,9 @@
 Each command imports the client by itself: the other commands of `wattloom network` need not wait for it.
 """
 
-import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING, Annotated
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 import typer
 
+from identity.passphrases import PassphraseFile, read_passphrase
 from network.consortium.errors import ProposalMalformed
 from network.consortium.layout import NetworkFolder
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
     from chaincode.governance.messages import Proposal
 
 Network = Annotated[Path, typer.Argument(help="Folder of the network, such as valley.")]
-UNITS_S = {"m": 60, "h": 3_600, "d": 86_400}
 MAX_RULES, MAX_NUMBER = 10**6, 10**9
 
 Number = Annotated[int, typer.Argument(min=1, max=MAX_NUMBER, help="Number of the proposal, such as 1.")]
@@ -129,16 +129,34 @@ def proposals_command(network: Network, as_json: AsJson = False) -> None:
     _note_trust(view.proposal for view in found if not view.proposal.closed_at_s)
 
 
+def actions_command() -> None:
+    """List the actions that members can propose, with their fields."""
+    from network.consortium.action_forms import FORMS
+
+    for name, form in FORMS.items():
+        typer.echo(f"{name}: {form.title}")
+        for field in form.fields:
+            spelling = f"{field.name}=" if field.is_required else f"[{field.name}=]"
+            typer.echo(f"  {spelling:26} {field.label}: {field.hint}")
+
+
 def propose_command(
     network: Network,
     action: Annotated[
         str,
         typer.Argument(
-            metavar="ACTION.json",
-            help="JSON file with the proposed action, such as hill.json, or - for standard input.",
+            help="Name of the action, such as set_issuing_limit; `wattloom network actions` lists them. A "
+            "script may name a JSON file with the action instead, or - for standard input.",
         ),
     ],
     organisation: As,
+    fields: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="FIELD=VALUE...",
+            help="Values of the action, such as member=hill limit=2000000. Default: none.",
+        ),
+    ] = None,
     text: Annotated[
         str | None, typer.Option(help="Reason for the voters, such as 'admit hill'. Default: none.")
     ] = None,
@@ -146,46 +164,69 @@ def propose_command(
         str,
         typer.Option(help="Voting period in minutes, hours or days, such as 90m, 12h or 7d; at most 30d."),
     ] = "7d",
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show what the proposal would do, and do not make it.")
+    ] = False,
 ) -> None:
     """Propose an action to the consortium.
 
     Proposing does not count as a vote.
     """
     from chaincode.governance.messages import Proposal
-    from network.consortium.governance import (
-        administrator_client,
-        describe,
-        read_proposal,
-        unknown_rights,
-        with_rights,
-    )
-    from network.consortium.parameter_votes import explain, prepare_proposal
+    from network.consortium import action_forms as forms
+    from network.consortium import governance
+    from network.consortium.parameter_votes import explain, explain_draft, prepare_draft
     from network.consortium.removing import name_observers
 
-    with answered():
-        folder = NetworkFolder.open(network)
-        where = "standard input" if action == "-" else action
-        open_for_s = _duration_s(open_for)
-        written = _read(action)
-        wish = read_proposal(written, where=where, text=text or "", open_for_s=open_for_s)
-        genesis = folder.genesis().params
-        with administrator_client(folder, organisation) as client:
-            name_observers(client, folder)
-            ledger = client.describe()
-            argument = prepare_proposal(
-                client, with_rights(wish, ledger), msgspec.json.decode(written), genesis
-            )
-            made = client.submit("governance:propose", argument, Proposal).result
-            typer.echo(f"proposal {made.number} of {organisation}: {describe(made)}")
-            with answered(unanswered="its values cannot be shown"):
-                explain(client, made, genesis).show()  # scripts read the number from standard output
-    for plugin in unknown_rights(wish, ledger):
+    folder = NetworkFolder.open(network)
+    open_for_s = replace(forms.OPEN_FOR, name="--open-for").parse(open_for)
+    where = "standard input" if action == "-" else action
+    is_form = action in forms.FORMS and (bool(fields) or not Path(action).is_file())
+    if fields and not is_form:
+        fail(f"{action}: is no action; `wattloom network actions` lists them")
+    values = forms.parse_form(action, _typed_fields(action, fields or [])) if is_form else {}
+    begins_at_s = values.get(forms.BEGINS.name)
+    genesis = folder.genesis().params
+    with answered(), governance.administrator_client(folder, organisation) as client:
+        entries = forms.Entries(values, client, folder)
+        written = forms.build_action(action, entries) if is_form else _read(action)
+        wish = governance.read_proposal(written, where=where, text=text or "", open_for_s=open_for_s)
+        draft = prepare_draft(client, wish, written, begins_at_s=begins_at_s, genesis=genesis)
+        if begins_at_s and not draft.wish.begins_at_s:
+            warn("before rules 10, an upgrade begins at a height; it comes as much later as the vote takes")
+        governance.rehearse(client, organisation, "propose", draft.arguments)
+        if dry_run:
+            explain_draft(client, draft).show(typer.echo)
+            return
+        name_observers(client, folder)
+        ledger = client.describe()
+        made = client.submit("governance:propose", msgspec.json.decode(draft.arguments), Proposal).result
+        typer.echo(f"proposal {made.number} of {organisation}: {governance.describe(made)}")
+        with answered(unanswered="its values cannot be shown"):
+            explain(client, made, genesis).show()  # scripts read the number from standard output
+    for plugin in governance.unknown_rights(wish, ledger):
         warn(
             f"the node has not loaded {plugin}, so this proposal lets it use no other contract; "
             "if it declares any, withdraw the proposal, install the package, and propose again"
         )
     _note_trust([made])
     typer.echo(f"to vote for it: wattloom network vote {quote(str(network))} {made.number} --as ORGANISATION")
+
+
+def _typed_fields(action: str, words: list[str]) -> dict[str, str | bytes]:
+    """Return the text of each FIELD=VALUE by its name, or the content of the file that it names."""
+    from network.consortium.action_fields import Kind
+    from network.consortium.action_forms import FORMS
+
+    kinds = {field.name: field.kind for field in FORMS[action].fields}
+    typed: dict[str, str | bytes] = {}
+    for word in words:
+        name, _, value = word.partition("=")
+        if name not in kinds or not value or name in typed:
+            known = ", ".join(kinds) or "no fields"
+            fail(f"{word}: write FIELD=VALUE, once for each field; {action} has {known}")
+        typed[name] = _read(value) if kinds[name] is Kind.FILE else value
+    return typed
 
 
 def vote_command(
@@ -205,6 +246,7 @@ def vote_command(
         administrator_client,
         describe,
         outcome,
+        rehearse,
         submit_patiently,
         view_proposal,
     )
@@ -218,7 +260,9 @@ def vote_command(
         if not proposal.closed_at_s:
             tell(f"proposal {number} of {proposal.organisation}: {describe(proposal)}")
             explain(client, proposal, folder.genesis().params).show()
-        submit_patiently(client, "governance:vote", CastVote(number=number, approve=not against), Proposal)
+        vote = CastVote(number=number, approve=not against)
+        rehearse(client, organisation, "vote", msgspec.json.encode(vote))
+        submit_patiently(client, "governance:vote", vote, Proposal)
         view = view_proposal(client, number)
     _note_trust([view.proposal])
     typer.echo(outcome(view))
@@ -233,6 +277,65 @@ def withdraw_command(network: Network, number: Number, organisation: As) -> None
         client.submit("governance:withdraw", ProposalNumber(number=number), Proposal)
         view = view_proposal(client, number)
     typer.echo(outcome(view))
+
+
+def voting_key_command(
+    network: Network,
+    organisation: As,
+    name: Annotated[
+        str | None, typer.Argument(help="Name of the key's holder, such as ann. Default: list the keys.")
+    ] = None,
+    certify: Annotated[
+        str | None,
+        typer.Option(
+            metavar="KEY",
+            help="Public key to certify, as printed by the console's page Proposals. It replaces the "
+            "holder's earlier key. Default: none.",
+        ),
+    ] = None,
+    revoke: Annotated[bool, typer.Option("--revoke", help="Revoke the holder's key.")] = False,
+    authority: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder of the organisation's root CA, such as offline/north. Default: its folder in the "
+            "network."
+        ),
+    ] = None,
+    passphrase_file: PassphraseFile = None,
+) -> None:
+    """Certify, revoke or list the keys with which administrators vote in the browser.
+
+    Such a key can only propose, vote and withdraw, and lasts a year. A change needs the root CA's key.
+    """
+    from identity.certificates import Authority
+    from network.consortium import voting_keys
+    from network.consortium.governance import administrator_client
+
+    if bool(certify) + revoke != bool(name):
+        fail("give a holder's name with either --certify KEY or --revoke, or none of them to list the keys")
+    folder = NetworkFolder.open(network)
+    with answered(), administrator_client(folder, organisation) as client:
+        keys = voting_keys.list_keys(client, organisation)
+    if keys is None:
+        fail("voting keys need rules 10; vote for these rules first", exit_code=1)
+    if name is None:
+        rows = [(key.holder, key.fingerprint, str(key.last_day)) for key in keys]
+        show_table(("holder", "fingerprint", "valid until"), rows)
+        return
+    path = authority or folder.organisation_path(organisation)
+    root = Authority.load(path, password=read_passphrase(passphrase_file))
+    if root.organisation != organisation or len(root.chain) > 1:
+        fail(f"--authority: {path} is not the root CA of {organisation}")
+    with answered(unanswered="run this again later"):
+        if certify:
+            voting_keys.certify(folder, root, name, certify)
+            typer.echo(f"{name} can now propose and vote for {organisation} in that browser")
+            return
+        held = next((key for key in keys if key.holder == name), None)
+        if held is None:
+            fail(f"{name} has no voting key; leave out the name and --revoke to list the keys")
+        voting_keys.revoke(folder, root, held)
+    typer.echo(f"the voting key of {name} is revoked; the votes that it has cast stay")
 
 
 def take_seat_command(
@@ -261,14 +364,8 @@ def _read(action: str) -> bytes:
     try:
         return Path(action).read_bytes()
     except OSError as error:
-        raise ProposalMalformed(f"{action}: cannot be read: {error.strerror}") from error
-
-
-def _duration_s(text: str) -> int:
-    found = re.fullmatch(r"([0-9]{1,9})([mhd])", text)
-    if not found:
-        raise ProposalMalformed("--open-for: write a number with its unit: 90m, 12h, 7d")
-    return int(found[1]) * UNITS_S[found[2]]
+        remedy = "" if Path(action).suffix else "; `wattloom network actions` lists the actions"
+        raise ProposalMalformed(f"{action}: cannot be read: {error.strerror}{remedy}") from error
 
 
 @contextmanager
@@ -282,6 +379,8 @@ def answered(*, unanswered: str = "nothing was done") -> Iterator[None]:
         key = str(refused.details.get("key", ""))
         unknown_number = refused.code == "NOT_FOUND" and key.startswith("governance:proposal/")
         remedy = "; `wattloom network proposals` lists their numbers" if unknown_number else ""
+        if refused.code == "NOT_FOUND" and not unknown_number:
+            remedy = "; check the name"
         if refused.code == "CERTIFICATE_EXPIRED":
             fail(
                 "refused: the administrator's certificate has expired; run `wattloom network renew`",

@@ -1,24 +1,25 @@
-"""Prepare proposals of `set_parameters`, and tell voters each old and new value."""
+"""Prepare proposals, and tell voters their effect, each old and new value, and the risks."""
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
 from msgspec.structs import asdict, replace
 
-from chaincode.accounts.records import Issuer, PageOfOrganisations
-from chaincode.api.versions import NAMED_PARAMETERS_ONLY
+from chaincode.api.records import decode
+from chaincode.api.versions import NAMED_PARAMETERS_ONLY, UPGRADES_BY_DATE
 from chaincode.governance.later_actions import PLACEHOLDER
 from chaincode.governance.messages import (
+    AnyAction,
     PageRequest,
     ParameterChanges,
     Parameters,
     Proposal,
     ProposalNumber,
     Propose,
-    RemoveOrganisation,
     SetIssuingLimit,
     SetParameters,
     SetPluginBudget,
@@ -29,11 +30,17 @@ from chaincode.governance.records import ConsensusLimits
 from network.chain.encoding import NS_PER_S
 from network.chain.genesis import ConsensusParams
 from network.client import Client, Refused, list_all, whole
-from network.consortium.checklist import read_checklist
-from network.consortium.errors import LeavingRefused
-from network.consortium.governance import proposed_action
+from network.consortium.action_fields import show_value, split_unit
+from network.consortium.effects import consequences_of, describe_effect, read_issuer
+from network.consortium.governance import (
+    describe_votes,
+    proposed_action,
+    upgrade_time_s,
+    view_proposal,
+    with_rights,
+)
 from network.consortium.parameter_risks import risk_warnings
-from wattloom.messages import Message, message_of, prefixed
+from wattloom.messages import Message
 from wattloom.terminal import tell, warn
 
 
@@ -46,27 +53,40 @@ class Change:
     after: int
 
     def __str__(self) -> str:
+        name, kind = split_unit(self.name)
+        after = show_value(kind, self.after)
         if self.before is None:
-            return f"{self.name}: {self.after} (the ledger has no record of the old value)"
+            return f"{name}: {after} (the ledger has no record of the old value)"
         if self.before == self.after:
-            return f"{self.name}: {self.after} (unchanged)"
-        return f"{self.name}: {self.before} -> {self.after}"
+            return f"{name}: {after} (unchanged)"
+        return f"{name}: {show_value(kind, self.before)} -> {after}"
 
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The old and new values of a proposal, and the warnings for its voters."""
+    """The old and new values of a proposal, the warnings for its voters, and `notes` on an open one."""
 
-    number: int
+    subject: str
     changes: list[Change]
     warnings: list[str]
+    notes: list[str]
 
     def show(self, print_line: Callable[[str], None] = tell) -> None:
-        """Print the values, by default on standard error, and then the warnings."""
+        """Print the notes and values, by default on standard error, and then the warnings."""
+        for note in self.notes:
+            print_line(f"{self.subject}: {note}")
         for change in self.changes:
-            print_line(f"proposal {self.number} sets {change}")
+            print_line(f"{self.subject} sets {change}")
         for sentence in self.warnings:
-            warn(f"proposal {self.number}: {sentence}")
+            warn(f"{self.subject}: {sentence}")
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """A proposal that nobody has signed yet: the argument of `governance:propose`, and what it means."""
+
+    arguments: bytes
+    wish: Propose
 
 
 def present_parameters(client: Client) -> Parameters:
@@ -107,6 +127,28 @@ def prepare_proposal(
     return argument | {"action": action}
 
 
+def prepare_draft(
+    client: Client,
+    wish: Propose,
+    written: bytes,
+    *,
+    begins_at_s: int | None = None,
+    genesis: ConsensusParams | None = None,
+) -> Draft:
+    """Complete a proposal whose action has the JSON `written`. Before rules 10, an upgrade has no time."""
+    ledger = client.describe()
+    wish = with_rights(wish, ledger)
+    if begins_at_s is not None and ledger.rules_version >= UPGRADES_BY_DATE:
+        wish = replace(wish, begins_at_s=begins_at_s)
+    argument = prepare_proposal(client, wish, msgspec.json.decode(written), genesis)
+    arguments = msgspec.json.encode(argument, order="sorted")
+    sent = decode(arguments, Propose)
+    if isinstance(sent.action, SetParameters):
+        named = named_values(sent.action, msgspec.json.decode(arguments)["action"])
+        sent = replace(sent, action=merge(present_parameters(client), named))
+    return Draft(arguments, sent)
+
+
 def _unusual_limits(genesis: ConsensusParams) -> dict[str, int]:
     """Return the limits of a genesis that differ from the defaults, which the contract would assume."""
     defaults = values_of(SetParameters(consensus=ConsensusLimits()))
@@ -123,7 +165,8 @@ def _unusual_limits(genesis: ConsensusParams) -> dict[str, int]:
 def changes_of(client: Client, proposal: Proposal, genesis: ConsensusParams | None = None) -> list[Change]:
     """Return each parameter that a proposal names or changes, or the limit or budget that it would change."""
     if not isinstance(proposal.action, SetParameters) or proposal.action == PLACEHOLDER:
-        return _other_changes(client, proposal) if proposal.status is Status.OPEN else []
+        is_open = proposal.status is Status.OPEN
+        return changes_by(client, proposed_action(client, proposal).action) if is_open else []
     after = values_of(proposal.action)
     stored = _stored_changes(client, proposal)
     if stored is None and proposal.status is not Status.OPEN:
@@ -137,12 +180,14 @@ def changes_of(client: Client, proposal: Proposal, genesis: ConsensusParams | No
     ]
 
 
-def _other_changes(client: Client, proposal: Proposal) -> list[Change]:
-    action = proposed_action(client, proposal).action
+def changes_by(client: Client, action: AnyAction) -> list[Change]:
+    """Return the parameters, the limit or the budget that an action would change now."""
+    if isinstance(action, SetParameters):
+        before = values_of(present_parameters(client))
+        after = values_of(action).items()
+        return [Change(name, before.get(name), value) for name, value in after if before.get(name) != value]
     if isinstance(action, SetIssuingLimit):
-        issuers = list_all(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
-        limits_nano = {each.organisation: each.limit_nano for each in issuers}
-        return [Change("limit_nano", limits_nano.get(action.organisation, 0), action.limit_nano)]
+        return [Change("limit_nano", read_issuer(client, action.organisation).limit_nano, action.limit_nano)]
     if isinstance(action, SetPluginBudget):
         budget = client.evaluate("governance:read_plugin_budget", None, dict)
         return [Change(name, budget[name], value) for name, value in asdict(action).items()]
@@ -166,26 +211,11 @@ def _groups_of(proposal: Proposal) -> set[str]:
     return {group for group in GROUPS if getattr(proposal.action, group) is not None}
 
 
-def risks_of(client: Client, proposal: Proposal) -> list[Message]:
-    """Return how an open proposal's values can stop a part of a market, or what a removal leaves open."""
-    if proposal.status is not Status.OPEN:
-        return []
-    match proposal.action:
-        case SetParameters():
-            return risk_warnings(values_of(present_parameters(client)), values_of(proposal.action))
-        case RemoveOrganisation(organisation=name):
-            return _left_open_by(client, name)
-    return []
-
-
-def _left_open_by(client: Client, organisation: str) -> list[Message]:
-    try:
-        found = read_checklist(client, organisation)
-    except LeavingRefused as refusal:
-        return [message_of(refusal)]
-    ends_observers = bool(found.departure.observers)
-    shown = [item for item in found.items if item.is_open or (item.subject == "nodes" and ends_observers)]
-    return [prefixed(organisation, item.message) for item in shown]
+def risks_of(client: Client, action: AnyAction) -> list[Message]:
+    """Return how an action can stop a part of a market or the ledger, and what it leaves open."""
+    if isinstance(action, SetParameters):
+        return risk_warnings(values_of(present_parameters(client)), values_of(action))
+    return consequences_of(client, action)
 
 
 def _overlaps_of(client: Client, proposal: Proposal) -> list[str]:
@@ -206,6 +236,26 @@ def _overlaps_of(client: Client, proposal: Proposal) -> list[str]:
 
 
 def explain(client: Client, proposal: Proposal, genesis: ConsensusParams | None = None) -> Explanation:
-    """Return what a proposal changes, and its warnings."""
-    warnings = [*map(str, risks_of(client, proposal)), *_overlaps_of(client, proposal)]
-    return Explanation(proposal.number, changes_of(client, proposal, genesis), warnings)
+    """Return what a proposal changes. An open one also has its effect, its votes and its warnings."""
+    subject = f"proposal {proposal.number}"
+    changes = changes_of(client, proposal, genesis)
+    if proposal.status is not Status.OPEN:
+        return Explanation(subject, changes, [], [])
+    proposed = proposed_action(client, proposal)
+    effect = _effect(proposed.action, upgrade_time_s(client, proposal.number), proposed.meters)
+    votes = describe_votes(view_proposal(client, proposal.number))
+    warnings = [*map(str, risks_of(client, proposed.action)), *_overlaps_of(client, proposal)]
+    return Explanation(subject, changes, warnings, [effect, votes])
+
+
+def explain_draft(client: Client, draft: Draft) -> Explanation:
+    """Return what a proposal would change, and its warnings."""
+    action = draft.wish.action
+    effect = _effect(action, draft.wish.begins_at_s or None, None)
+    warnings = list(map(str, risks_of(client, action)))
+    return Explanation("the proposal", changes_by(client, action), warnings, [effect])
+
+
+def _effect(action: AnyAction, begins_at_s: int | None, meters: int | None) -> str:
+    begins = None if begins_at_s is None else datetime.fromtimestamp(begins_at_s, UTC).astimezone()
+    return " ".join(map(str, describe_effect(action, meters=meters, begins=begins)))

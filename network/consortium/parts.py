@@ -199,6 +199,12 @@ def read_file(path: Path, form: type[F]) -> F:
             data = file.read(form.MAX_BYTES + 1)
     except OSError as error:
         raise FoundingRefused(f"{path} cannot be read: {error.strerror}") from error
+    return parse_document(data, form, where=path)
+
+
+def parse_document(data: bytes, form: type[F], *, where: Path | str) -> F:
+    """Decode a document, without verifying it; raise `FoundingRefused` or `FormatRefused`."""
+    path = Path(where)
     if len(data) > form.MAX_BYTES:
         raise FoundingRefused(f"{path} is not {form.WHAT}: it has more than {form.MAX_BYTES} bytes")
     data = data.removeprefix(b"\xef\xbb\xbf")  # an editor may have added a byte order mark

@@ -8,7 +8,7 @@ from pathlib import Path
 from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import ClientIdentity, load_pem, to_pem
-from identity.parsing import describe, load_certificate
+from identity.parsing import describe, load_certificate, parse
 from identity.tls import TlsAuthority, TlsIdentity
 from network.client import Client
 from network.consortium.create import ADMIN_ROLE
@@ -93,19 +93,23 @@ def renew_administrator(network: NetworkFolder, authority: Authority) -> None:
         files.replace(pending, to_pem(chain), mode=files.PUBLIC)
         files.sync_folder(pending.parent)
     renewed = ClientIdentity(key=key, chain=load_pem(pending))
-    registrar = authority.issue_client(
-        f"renewal-{secrets.token_hex(6)}", role="registrar", not_before_s=start_s, days=1
-    )
-    with Client(
-        gateway_addresses(network, organisation),
-        ca_certificate=gateway_roots(network),
-        identity=registrar,
-        chain_id=network.genesis().chain_id,
-        patience_s=TIMEOUT_S,
-    ) as client:
+    with registrar_client(network, authority) as client:
         bind_administrator(client, organisation, renewed)
     pending.replace(pending.with_name("client.pem"))
     files.sync_folder(pending.parent)
+
+
+def registrar_client(network: NetworkFolder, authority: Authority) -> Client:
+    """Return a client that signs as a new registrar of a CA. Its key lasts a day, and is never stored."""
+    start_s = max(int(time.time()) - BACKDATE_S, parse(authority.certificate).not_before_s)
+    name = f"renewal-{secrets.token_hex(6)}"
+    return Client(
+        gateway_addresses(network, authority.organisation),
+        ca_certificate=gateway_roots(network),
+        identity=authority.issue_client(name, role="registrar", not_before_s=start_s, days=1),
+        chain_id=network.genesis().chain_id,
+        patience_s=TIMEOUT_S,
+    )
 
 
 def _pending_path(network: NetworkFolder, organisation: str) -> Path:

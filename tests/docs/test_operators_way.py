@@ -230,15 +230,14 @@ def run_line(line):
 
 
 def vote_for(action):
-    Path("action.json").write_text(action)
-    number = re.search(r"(?m)^proposal (\d+)", run("network propose valley action.json --as north"))[1]
+    number = re.search(r"(?m)^proposal (\d+)", run(f"network propose valley {action} --as north"))[1]
     answers = [run(f"network vote valley {number} --as {voter}") for voter in VOTERS]
     assert f"proposal {number} is executed" in answers[-1]
 
 
 def take_the_tutorials_vote(admin):
     before = admin.evaluate("governance:read_parameters", None, dict)["market"]
-    vote_for(re.search(r"echo '(.*)' > hour.json", TUTORIAL.text)[1])
+    vote_for(re.search(r"propose valley (set_parameters .*?) --as", TUTORIAL.text)[1])
     after = admin.evaluate("governance:read_parameters", None, dict)["market"]
     assert after == before | {"gate_closure_s": 3_600} != before
 
@@ -247,7 +246,9 @@ def vote_for_plugin(admin):
     """Return the height from which the plug-in works."""
     run("network readiness valley --declare")
     height = admin.describe().height + 60
-    vote_for(json.dumps({"type": "upgrade", "plugins": {"board": 1}, "from_height": height}))
+    action = {"type": "upgrade", "plugins": {"board": 1}, "from_height": height}
+    Path("action.json").write_text(json.dumps(action))
+    vote_for("action.json")
     return height
 
 
@@ -259,7 +260,7 @@ def admit_second_utility(first_port):
     fingerprint = re.search(r"(?m)^fingerprint (\S+)", applied)[1]
     for voter in VOTERS:
         run(f"network admit valley hill/hill.application.json --fingerprint {fingerprint} --as {voter}")
-    vote_for(re.search(r"echo '(.*)' > limit.json", NETWORK_GUIDE.text)[1])
+    vote_for(re.search(r"propose north (set_issuing_limit .*?) --as", NETWORK_GUIDE.text)[1])
     gateway = f"--gateway 127.0.0.1:{first_port + 10} --gateway-ca valley/tls/tls-ca.pem"
     create_market("hill-town", f"--organisation hill {gateway} --authority hill/organisations/hill")
     with serving("hill-town") as until, views_of("hill-town") as views:

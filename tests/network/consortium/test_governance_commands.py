@@ -86,7 +86,7 @@ def test_what_four_of_five_vote_for_is_carried_out(five, tmp_path):
     assert shown.exit_code == 0, shown.output
     number = int(shown.stdout.split()[1])
     assert "set_parameters" in shown.stdout
-    assert "sets market.gate_closure_s: 0 -> 900\n" in shown.stderr
+    assert "sets gate_closure: 0 -> 15 min\n" in shown.stderr
     assert sum(line.startswith("proposal") for line in shown.stdout.splitlines()) == 1, (
         "scripts read this line"
     )
@@ -104,8 +104,8 @@ def test_what_four_of_five_vote_for_is_carried_out(five, tmp_path):
     assert told["proposal"]["expires_at_s"] - told["proposal"]["opened_at_s"] == 7_200
     assert [each["approve"] for each in told["votes"]] == [True, True, False, True, True]
     assert told["changes"] == [{"name": "market.gate_closure_s", "before": 0, "after": 900}]
-    assert "market.gate_closure_s: 0 -> 900" in against.stderr
-    assert "market.gate_closure_s: 0 -> 900" in run("proposals", five.path).stdout
+    assert "gate_closure: 0 -> 15 min" in against.stderr
+    assert "gate_closure: 0 -> 15 min" in run("proposals", five.path).stdout
 
 
 def test_a_proposal_is_taken_back_by_whoever_made_it(five, propose):
@@ -229,8 +229,8 @@ def test_other_wrong_input_is_reported(made, tmp_path):
         (["propose", made.path, "-", "--as", "nobody"], ["nobody", "a, b, c, d"]),
         (["propose", made.path, "-", "--as", "../a"], ["'../a'"]),
         (["propose", made.path, "-", "--as", "a", "--text", "x" * 501], ["$.text"]),
-        (["propose", made.path, "-", "--as", "a", "--open-for", "7"], ["open-for", "7d"]),
-        (["propose", made.path, "-", "--as", "a", "--open-for", "31d"], ["$.open_for_s"]),
+        (["propose", made.path, "-", "--as", "a", "--open-for", "7"], ["open-for", "7 d"]),
+        (["propose", made.path, "-", "--as", "a", "--open-for", "31d"], ["open-for", "30 d"]),
         (["vote", made.path, 0, "--as", "a"], ["number", "range"]),
         (["vote", made.path, "one", "--as", "a"], ["number", "int"]),
         (["vote", made.path, 1], ["--as"]),

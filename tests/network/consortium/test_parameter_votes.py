@@ -60,7 +60,7 @@ def test_a_vote_on_the_gate_keeps_the_price_and_shows_both_values(tmp_path, rule
         market = operator.market()
     assert (market["exchange_nano_per_wh"], market["gate_closure_s"]) == (90_000, 3_600)
     for done in (proposed, listed, voted):
-        assert "proposal 2 sets market.gate_closure_s: 0 -> 3600\n" in done.stderr
+        assert "proposal 2 sets gate_closure: 0 -> 1 h\n" in done.stderr
 
 
 def test_under_earlier_rules_the_voters_learn_what_another_proposal_would_undo(tmp_path):
@@ -70,7 +70,7 @@ def test_under_earlier_rules_the_voters_learn_what_another_proposal_would_undo(t
         operator.vote(1)
         voted = operator.vote(2)
     assert "proposal 1 is open too, and sets market" in proposed.stderr
-    assert "market.exchange_nano_per_wh: 90000 -> 60000" in voted.stderr
+    assert "exchange: 9 cents per kWh -> 6 cents per kWh" in voted.stderr
 
 
 def test_the_voter_learns_that_a_proposal_has_passed_but_failed(tmp_path):
