@@ -73,7 +73,7 @@ SUMMARIES: Final = {
     "meter": "Run the reference smart meter: sign readings and receipts.",
     "negotiate": "Run the servers that carry homes' encrypted negotiations.",
     "network": "Create, run, back up and govern a network of validators.",
-    "neutral": "Run the validator and the hold node of a member without a market, such as a municipality.",
+    "neutral": "Run the validator, hold node and console of a member without a market, such as a town.",
     "purse": "Pay neighbours from purses: prepaid accounts under pseudonyms.",
     "query": "Query a contract, and show its answer.",
     "readings": "Check meter files, and convert them.",

@@ -195,3 +195,18 @@ tests:
             exp_annotations:
               summary: shop:close has failed as a timer, and is suspended
               description: See "Recover from a faulty contract" or "A built-in timer has failed" in the manual.
+
+  - name: a proposal that waits for the member's vote is an alert until the member has voted
+    interval: 1m
+    input_series:
+      - series: wattloom_check_state{organisation="north",part="ledger",check="proposals"}
+        values: 1x20 0x5
+      - series: wattloom_check_advice_info{organisation="north",part="ledger",check="proposals",affects="It expires.",remedy="Vote."}
+        values: 1x20 stale
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: WattloomCheckWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, organisation: north, part: ledger, check: proposals}
+            exp_annotations: {summary: "north: ledger.proposals needs attention", description: It expires. Vote.}
+      - {eval_time: 22m, alertname: WattloomCheckWarning, exp_alerts: []}

@@ -1,4 +1,4 @@
-"""`wattloom neutral`: run the validator and the hold node of a member that has no market."""
+"""`wattloom neutral`: run the validator, the hold node and the console of a member that has no market."""
 
 import asyncio
 import shutil
@@ -19,6 +19,7 @@ from identity.certificates import BACKDATE_S, Authority
 from identity.parsing import parse
 from identity.passphrases import PassphraseFile, read_passphrase
 from market.commands.hold import USUAL_ADDRESS
+from market.commands.market.portal import can_listen, portal_beside
 from market.holds.folder import SETTINGS_FILE, HoldFolder, HoldSettings
 from network.consortium import processes
 from network.consortium.checks import require_ready
@@ -34,6 +35,8 @@ from wattloom.terminal import Commands, fail, host_and_port, tell
 
 HOLD_NODES: Final = "hold-nodes"
 ROOTS: Final = "tls-ca.pem"
+CONSOLE_OFFSET: Final = 7
+"""The first of a node's spare ports, which only a market would use."""
 
 app = Commands("neutral")
 
@@ -51,21 +54,54 @@ def neutral(
             "last one, or else port 7490 of your validator's host.",
         ),
     ] = None,
+    console: Annotated[
+        str | None,
+        typer.Option(
+            parser=host_and_port,
+            metavar="HOST:PORT",
+            help="Address on which the console listens, such as 127.0.0.1:8470. Default: the eighth of your "
+            "validator's ten ports, on this machine only.",
+        ),
+    ] = None,
+    url: Annotated[
+        str,
+        typer.Option(
+            help="Public URL of the console behind a proxy, such as https://ledger.town.example. Default: "
+            "http://localhost with its port."
+        ),
+    ] = "",
+    metrics_port: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            max=65_535,
+            help="Loopback port for Prometheus metrics and /healthz, such as 9481. Default: no metrics.",
+        ),
+    ] = None,
     passphrase_file: PassphraseFile = None,
 ) -> None:
-    """Run the validator and the hold node of a member without a market, such as a municipality.
+    """Run the validator, hold node and console of a member without a market, such as a town.
 
     With such a fourth member, three utilities survive the failure of any one. The first start creates the
-    hold node, and needs the key of the organisation's CA. The command runs until it is interrupted.
+    hold node and the console, and needs the key of the organisation's CA. The command runs until it is
+    interrupted.
     """
+    from market.commands.neutral_console import invite_first, prepare_console
     from market.holds.server import serve_holds  # loads the database, which only servers need
+    from market.portal.proxies import origin_of
 
     folder = NetworkFolder.open(network)
     administrator(folder, organisation)  # names the organisations whose keys are here
     nodes = [node for node in folder.nodes() if node.settings().organisation == organisation]
     if not nodes:
         fail(f"{folder.nodes_path} holds no node of {organisation}")
-    hold_node = _prepare_hold_node(folder, nodes[0], address, read_passphrase(passphrase_file))
+    origin = url and origin_of(url)
+    console = console or f"{LOOPBACK}:{nodes[0].settings().ports.gateway + CONSOLE_OFFSET}"
+    if not can_listen(console):
+        fail(f"--console {console}: the port is in use, or the host is not this machine; choose another port")
+    passphrase = read_passphrase(passphrase_file)
+    hold_node = _prepare_hold_node(folder, nodes[0], address, passphrase)
+    town = prepare_console(folder, organisation, passphrase)
     logs.configure("info")
     with ExitStack() as stack:
         stopped = [node for node in nodes if not processes.goes_on(node)]
@@ -74,6 +110,10 @@ def neutral(
             stack.callback(processes.stop, stopped, tell=tell)
         processes.start(nodes, tell=tell)
         _register(folder, organisation, hold_node)
+        stack.enter_context(
+            portal_beside(town, console, is_replayed=False, origin=origin, metrics_port=metrics_port)
+        )
+        invite_first(town)
         host, _, port = hold_node.settings.address.rpartition(":")
         listening = f"{LOOPBACK if host == LOOPBACK else ANYWHERE}:{port}"
         asyncio.run(

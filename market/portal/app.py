@@ -40,7 +40,13 @@ from market.portal.money import page as money
 from market.portal.money.home_bills import vat_rates
 from market.portal.notices import page as notices
 from market.portal.office import pages as office
-from market.portal.official_split import in_place_of, is_offered, leave_out_agents, leave_out_trading
+from market.portal.official_split import (
+    in_place_of,
+    is_offered,
+    leave_out_agents,
+    leave_out_market,
+    leave_out_trading,
+)
 from market.portal.order_status import explain_orders
 from market.portal.paging import page_of, page_url
 from market.portal.people import access, account, details, homes, sign_in, sign_on, unsent
@@ -150,6 +156,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
         has_sign_on=bool(portal.town.settings.sign_on),
     )
     app.jinja_env.globals.update(mode=portal.town.mode, is_offered=is_offered, in_place_of=in_place_of)
+    app.jinja_env.globals["has_market"] = portal.town.has_market
     app.jinja_env.globals["has_key"] = bool(portal.town.settings.sharing)
     if portal.town.settings.is_official:
         leave_out_trading(app)
@@ -161,6 +168,8 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     explain_orders(app)
     for blueprint in PAGES:
         app.register_blueprint(blueprint)
+    if not portal.town.has_market:
+        leave_out_market(app)
     app.register_error_handler(HTTPException, _explain)
     return app
 

@@ -1,4 +1,4 @@
-"""Hide the pages that do not apply to a market that bills by the official split or on demand."""
+"""Hide the pages that do not apply under the official split, to bills on demand, or without a market."""
 
 from collections.abc import Container, Iterable, Mapping
 from typing import Final
@@ -28,6 +28,15 @@ LEFT_OUT: Final = OF_AGENTS | {
 """The pages that are left out under the official split: `OF_AGENTS`, and those for other utilities and daily
 bills.
 """
+
+WITHOUT_MARKET: Final = frozenset(
+    {
+        *("console.explorer", "console.key_history", "console.block_list", "console.contracts"),
+        *("console.network", "console.members", "console.proposals", "console.voting"),
+        *("account", "sign_in", "sign_on", "unsent", "health", ""),
+    }
+)
+"""The only blueprints of a member without a market; static files have none."""
 
 IN_PLACE: Final = {
     "today.show": "shared.show",
@@ -70,6 +79,13 @@ def leave_out_agents(app: Flask, usual: Iterable[tuple[str, str, str]]) -> None:
     app.jinja_env.globals["navigation"] = [each for each in usual if each[0].split(".")[0] not in OF_AGENTS]
     app.config[REWORDED] = member_sentences(catalogue("de")) | ON_DEMAND
     _leave_out(app, OF_AGENTS, {"today.show": "money.show"})
+
+
+def leave_out_market(app: Flask) -> None:
+    """Offer only the ledger's pages. Call this after all pages are registered."""
+    left_out = {name for name in app.view_functions if name.rpartition(".")[0] not in WITHOUT_MARKET}
+    app.jinja_env.globals["navigation"] = ()
+    _leave_out(app, left_out, dict.fromkeys(("console.overview.show", "homes.show"), "console.network.show"))
 
 
 def _leave_out(app: Flask, left_out: Container[str | None], in_place: Mapping[str, str]) -> None:

@@ -7,7 +7,7 @@ twice is one transaction, and the portal can rebuild the bytes that a browser ha
 import secrets
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
@@ -156,16 +156,20 @@ def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
     return _transaction(call, signer, nonce, until_s)
 
 
-def signed_by_browser(call: ContractCall, key: BrowserKey) -> SignedTransaction:
-    """Return the transaction with the form's signature; raise `FormError` unless the key has signed it."""
+def signed_by_browser(call: ContractCall, key: BrowserKey, *, unsigned: str = "") -> SignedTransaction:
+    """Return the transaction with the form's signature; raise `FormError` unless the key has signed it.
+
+    `unsigned` is that error's sentence for a key that is not a home's.
+    """
     made = request.form.get("signature", b"", type=bytes.fromhex)
     try:
         # WebCrypto returns either s, and the ledger takes the low one.
         signature = to_wire(encode_dss_signature(int.from_bytes(made[:32]), int.from_bytes(made[32:])))
-        transaction = signed_by_portal(call, BrowserKey(key.chain, signature))
+        transaction = signed_by_portal(call, replace(key, signature=signature))
         key.public_key.verify(signature, transaction.body)
     except (IdentityRejected, OverflowError):
-        raise FormError(gettext("Your home's key has not signed this. Nothing has changed.")) from None
+        problem = unsigned or gettext("Your home's key has not signed this. Nothing has changed.")
+        raise FormError(problem) from None
     return transaction
 
 

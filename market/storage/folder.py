@@ -69,6 +69,9 @@ SALT_BYTES: Final = 32
 RESTORED_TO: Final = "restored-to"
 """A file with the path of the folder into which the market was restored, until this one is served again."""
 
+NO_MARKET: Final = "no-market"
+"""A file that marks the folder of a neutral member's console, which has accounts and an auditor's key."""
+
 PAIRING: Final = "pairing.json"
 """In a home's folder of keys: the pairing that it has begun."""
 
@@ -130,6 +133,7 @@ class Town:
         self._settings_version = _version_of(path / SETTINGS)
         self.settings = read_settings(path / SETTINGS)
         self.mode: Final = mode_of(self.settings)
+        self.has_market: Final = not (path / NO_MARKET).exists()
         self._require_same_clock()
 
     def _require_same_clock(self) -> None:

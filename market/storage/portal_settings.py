@@ -39,10 +39,13 @@ class StaffSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     second_factor : Whether accounts with a password must set up one-time codes before they can work.
     session_hours : How long after signing in a session ends. If it is not set, sessions through `[sign_on]`
         last eight hours, and others last until they are unused for 30 days.
+    voters : The e-mail addresses that are told when a vote, an upgrade or a seat waits for you on a network.
+        If it is not set, these e-mails go to the `sender` of `[mail]`.
     """
 
     second_factor: bool = False
     session_hours: Annotated[int, Meta(ge=1, le=720)] | None = None
+    voters: tuple[Annotated[str, Meta(pattern=r"\A[^@\s]+@[^@\s]+\Z")], ...] = ()
 
 
 class SignOnSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

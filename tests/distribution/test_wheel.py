@@ -44,6 +44,7 @@ EXTRAS = {
     "market/home_app/": "home",
     "market/commands/home/": "home",
     "market/commands/market/portal.py": "portal",
+    "market/commands/neutral": "portal",
     "market/meter_files/tables/columnar.py": "assess",
     "market/portal/": "portal",
     "market/service/computing/cluster.py": "cluster",

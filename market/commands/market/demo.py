@@ -280,7 +280,7 @@ def _run(
     from market.portal.tour.page import Phase
     from market.simulation.replay.network import running_network
     from market.simulation.replay.simulated_meters import admit_manufacturers
-    from market.simulation.replay.utilities import found_community
+    from market.simulation.replay.utilities import found_community, open_tour_proposal
 
     ledgers: list[Future[Endpoint]] = [Future() for _ in examples]
 
@@ -303,6 +303,7 @@ def _run(
             end_children_with_this_process()
             ending.enter_context(running_network(network, shown.show))
             admit_manufacturers(network, examples[0].town)
+            open_tour_proposal(network)
             if not example.is_peer_to_peer(examples[0]):
                 found_community([each.town for each in examples], examples[0].first)
         check_interrupt()
@@ -329,6 +330,7 @@ def _serving_portal(
     from market.commands.market.example import COOLED, NAMES, PASSWORD, STAFF, cooled_homes, let_in
     from market.portal.people.accounts import Role
     from market.portal.tour.page import Demo, DemoSignIn
+    from market.simulation.replay.utilities import NETWORK, certify_visitor
     from network.client import NotAnswered
 
     let_in(shown, NAMES[place])
@@ -339,7 +341,15 @@ def _serving_portal(
         DemoSignIn(role=Role.HOME, name=COOLED, password=PASSWORD, is_cooled=is_cooled, is_neighbour=True)
     )
     other_url = _urls(addresses)[place - 1] if len(addresses) > 1 else ""
-    site = Demo(state, addresses[place], sign_ins, opens_s=shown.start_s, other_url=other_url)
+    town = shown.town
+    certify = (
+        partial(certify_visitor, town.path.parent / NETWORK, town.settings.organisation)
+        if other_url
+        else None
+    )
+    site = Demo(
+        state, addresses[place], sign_ins, opens_s=shown.start_s, other_url=other_url, certify=certify
+    )
     with portal_beside(shown.town, site.address, ledger=lambda: ledgers[place].result(), demo=site) as server:
         deadline_s = time.monotonic() + LISTENS_WITHIN_S
         while not server.started:

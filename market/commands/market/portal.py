@@ -171,13 +171,22 @@ def portal_beside(
     is_replayed: bool = True,
     demo: "Demo | None" = None,
     listener: socket.socket | None = None,
+    origin: str = "",
+    metrics_port: int | None = None,
 ) -> Iterator["PortalUvicorn"]:
     """Serve the portal from a thread while the context lasts; in a simulation it uses the simulated time.
 
     If the caller already listens on the address, it passes that socket as `listener`.
     """
     with _server(
-        town, address, is_replayed=is_replayed, ledger=ledger, demo=demo, is_bound=bool(listener)
+        town,
+        address,
+        is_replayed=is_replayed,
+        ledger=ledger,
+        demo=demo,
+        is_bound=bool(listener),
+        origin=origin,
+        metrics_port=metrics_port,
     ) as server:
         pages = threading.Thread(target=server.run, args=([listener] if listener else None,), daemon=True)
         pages.start()
@@ -279,7 +288,7 @@ def _server(
         app.config["TRUSTED_HOSTS"] = ["localhost", "127.0.0.1"]
     keep_indexing(pages)
     keep_trying_writes(pages)
-    if town.settings.ledger.gateways and not town.is_simulated:
+    if town.settings.ledger.gateways and town.has_market and not town.is_simulated:
         pages.tasks.repeat_in_thread(
             DECLARING["portal"],
             lambda: declare_release(town, pages.ledger(), "portal", pages.tasks),

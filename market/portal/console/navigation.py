@@ -79,7 +79,7 @@ def _sections() -> dict[str, list[Entry]]:
             Entry("console.escrow.show", gettext("Escrow")),
             Entry("console.network.show", gettext("Network"), when=has_network),
             Entry("console.members.show", gettext("Members"), also=("console.utilities",), when=has_network),
-            Entry("console.proposals.show", gettext("Proposals"), when=has_network),
+            Entry("console.proposals.show", gettext("Proposals"), also=("console.voting",), when=has_network),
         ],
         gettext("Settings"): [
             Entry("office.community.show", gettext("Community"), also=("office.backup",)),

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
+from itertools import accumulate
 from math import floor
 from operator import itemgetter
 from typing import Final
@@ -14,9 +15,13 @@ import msgspec
 from flask import Blueprint
 from msgspec.structs import replace
 
-from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER
+from chaincode.api import NotFound
+from chaincode.api.versions import MEMBERS_LEAVE_IN_ORDER, SERVERS_PUBLISHED
+from chaincode.escrow.hold_nodes import RegisteredNodes
+from chaincode.escrow.records import HoldNode, Term, TermRef
 from chaincode.governance.messages import PageRequest, UpgradeView, Validators
 from chaincode.governance.records import Incident, Observer, ObserverOwners, Seat, SeatStatus, address_of
+from chaincode.governance.seats import majority
 from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, remember_nodes, unanswered
 from market.portal.console.members import read_members
@@ -26,6 +31,7 @@ from market.read_model.blocks import NOT_KEPT, Reader
 from market.service.health.files import gateway_root_expiries, meter_root_expiries, officer_expiries
 from market.service.health.ledger import ask_gateway
 from network.client import Client, ClientError, LedgerBlock, Refused, list_all
+from network.consortium.governance import upgrade_time_s
 from network.wire.cometbft_pb2 import BLOCK_ID_FLAG_ABSENT, Block
 from wattloom import DAY_S
 from wattloom.health import (
@@ -102,6 +108,10 @@ class Chain(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     observers : the organisation of each listed node, by its ID; empty if no member has named one
+    spare_members : how many further members can fail before the ledger stops
+    term : the newest term of the hold nodes
+    hold_nodes : those that are registered for the next term
+    upgrade_at_s : the time of the planned upgrade, if it has one
     """
 
     chain_id: str
@@ -113,6 +123,10 @@ class Chain(msgspec.Struct, frozen=True, kw_only=True):
     validators: list[ValidatorRow]
     misbehaviour: list[Incident]
     observers: dict[str, str]
+    spare_members: int
+    term: Term | None
+    hold_nodes: list[HoldNode]
+    upgrade_at_s: int | None
 
 
 class NetworkPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -197,6 +211,7 @@ def _gateway(reader: Reader, roots: bytes, address: str) -> GatewayRow:
 def _chain(client: Client) -> Chain:
     ledger = client.describe()
     seats = client.evaluate("governance:read_validators", None, Validators).seats
+    validators = validator_rows(client, seats, ledger.height) if seats and ledger.height else []
     return Chain(
         chain_id=ledger.chain_id,
         engine=ledger.engine,
@@ -204,18 +219,51 @@ def _chain(client: Client) -> Chain:
         height=ledger.height,
         block_time_s=ledger.newest_block_s,
         rules=client.evaluate("governance:read_upgrade", None, UpgradeView),
-        validators=validator_rows(client, seats, ledger.height) if seats and ledger.height else [],
+        validators=validators,
         misbehaviour=list(list_all(client, "governance:list_misbehaviour", PageRequest(limit=50), Incident)),
-        observers=_observers(client, ledger.rules_version),
+        observers=_observers(client),
+        spare_members=_spare_members(validators),
+        term=_newest_term(client),
+        hold_nodes=_registered_hold_nodes(client, ledger.rules_version),
+        upgrade_at_s=upgrade_time_s(client),
     )
 
 
-def _observers(client: Client, rules_version: int) -> dict[str, str]:
-    owners = {}
-    if rules_version >= MEMBERS_LEAVE_IN_ORDER:
-        owners = client.evaluate("governance:read_observer_owners", None, ObserverOwners).owners
+def node_owners(client: Client) -> dict[str, str]:
+    """Return the organisation of each node whose owner the ledger knows, by the node's ID."""
+    if client.describe().rules_version < MEMBERS_LEAVE_IN_ORDER:
+        return {}
+    return client.evaluate("governance:read_observer_owners", None, ObserverOwners).owners
+
+
+def _observers(client: Client) -> dict[str, str]:
+    owners = node_owners(client)
     listed = list_all(client, "governance:list_observers", PageRequest(limit=50), Observer)
     return {each.node_id: owners.get(each.node_id, "") for each in listed}
+
+
+def _newest_term(client: Client) -> Term | None:
+    try:
+        return client.evaluate("escrow:read_term", TermRef(), Term)
+    except Refused as refusal:
+        if refusal.code != NotFound.code:
+            raise
+        return None
+
+
+def _registered_hold_nodes(client: Client, rules_version: int) -> list[HoldNode]:
+    if rules_version < SERVERS_PUBLISHED:
+        return []
+    return client.evaluate("escrow:read_hold_nodes", None, RegisteredNodes).nodes
+
+
+def _spare_members(validators: list[ValidatorRow]) -> int:
+    """Return how many further members can fail, whichever they are, before the ledger stops."""
+    active = [each for each in validators if each.status is SeatStatus.ACTIVE]
+    signing = Counter(each.organisation for each in active if not each.is_down)
+    spare_validators = signing.total() - majority(len(active))
+    largest_first = sorted(signing.values(), reverse=True)
+    return sum(lost <= spare_validators for lost in accumulate(largest_first))
 
 
 def validator_rows(client: Client, seats: list[Seat], height: int) -> list[ValidatorRow]:

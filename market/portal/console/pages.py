@@ -20,6 +20,7 @@ from market.portal.console import (
     savings,
     session,
     utilities,
+    voting,
     words,
 )
 from market.portal.console.ledger import unanswered
@@ -45,6 +46,7 @@ PAGES: Final = (
     utilities.bp,
     charters.bp,
     proposals.bp,
+    voting.bp,
     grid.bp,
 )
 

@@ -1,22 +1,26 @@
-"""Proposals: what each would change, who has voted, and the command to vote. No voting key is here."""
+"""Proposals: what each would change, who has voted, and the member's voting keys."""
 
 from typing import Any, Final
 
 import msgspec
 from flask import Blueprint, Response
 
-from chaincode.governance import messages as actions
-from chaincode.governance.messages import PageRequest, Proposal, Status
-from chaincode.governance.records import Admission, Vote
+from chaincode.governance.messages import AnyAction, PageRequest, Proposal, SetObservers, Status, Upgrade
+from chaincode.governance.records import Vote
 from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
+from market.portal.console.network import node_owners
 from market.portal.console.words import cents
 from market.portal.context import the_portal
-from market.portal.language import gettext, translated
+from market.portal.language import translated
 from network.client import Client, ClientError, list_all, whole
-from network.consortium.governance import proposed_action, view_proposal
+from network.consortium.action_fields import Kind, show_value, split_unit
+from network.consortium.action_forms import FORMS, LABELS
+from network.consortium.effects import describe_effect
+from network.consortium.governance import awaited_voters, proposed_action, upgrade_time_s, view_proposal
 from network.consortium.parameter_votes import changes_of, risks_of
+from network.consortium.voting_keys import VotingKey, list_keys
 
 bp = Blueprint("proposals", __name__)
 
@@ -64,10 +68,14 @@ class ShownProposal(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProposalsPage(msgspec.Struct, frozen=True, kw_only=True):
-    """Open proposals and the last closed ones, the newest first; without the ledger, `problem` says why."""
+    """Open proposals and the last closed ones, the newest first; without the ledger, `problem` says why.
+
+    `keys` are the member's valid voting keys; None under rules that have none.
+    """
 
     open: list[ShownProposal] = []
     closed: list[ShownProposal] = []
+    keys: list[VotingKey] | None = None
     problem: str = ""
 
 
@@ -75,24 +83,26 @@ class ProposalsPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/console/proposals.json", endpoint="as_json")
 def proposals() -> PageResponse[ProposalsPage]:
     """Show proposals with their effect and votes."""
+    own = the_portal().town.settings.organisation
     try:
         with read_ledger() as reader:
             found = _all(reader.client)
             closed = [each for each in found if each.status is not Status.OPEN][:CLOSED]
             figures = ProposalsPage(
-                open=[_shown(reader.client, each) for each in found if each.status is Status.OPEN],
-                closed=[_shown(reader.client, each) for each in closed],
+                open=[shown_proposal(reader.client, each) for each in found if each.status is Status.OPEN],
+                closed=[shown_proposal(reader.client, each) for each in closed],
+                keys=list_keys(reader.client, own),
             )
     except ClientError as error:
         figures = ProposalsPage(problem=unanswered(error))
-    return show("proposals.html", figures)
+    return show("proposals.html", figures, forms=FORMS, own=own)
 
 
 @bp.get("/console/proposals.csv")
 def as_csv() -> Response:
     """Return all proposals with their votes."""
     with read_ledger() as reader:
-        found = [_shown(reader.client, each) for each in _all(reader.client)]
+        found = [shown_proposal(reader.client, each) for each in _all(reader.client)]
     rows = (
         (
             each.number,
@@ -116,7 +126,7 @@ def as_csv() -> Response:
 
 def awaiting_vote(client: Client) -> list[ShownProposal]:
     """Return the open proposals on which the utility can still vote. May raise `ClientError`."""
-    found = (_shown(client, each) for each in _all(client) if each.status is Status.OPEN)
+    found = (shown_proposal(client, each) for each in _all(client) if each.status is Status.OPEN)
     return [each for each in found if each.commands]
 
 
@@ -124,13 +134,14 @@ def _all(client: Client) -> list[Proposal]:
     return list(list_all(client, "governance:list_proposals", PageRequest(limit=50), whole(Proposal)))[::-1]
 
 
-def _shown(client: Client, listed: Proposal) -> ShownProposal:
+def shown_proposal(client: Client, listed: Proposal) -> ShownProposal:
+    """Return a proposal with all that its voters need. May raise `ClientError`."""
     view = view_proposal(client, listed.number)
     proposal = view.proposal
     proposed = proposed_action(client, proposal)
-    voted = {each.organisation for each in view.votes}
     is_open = proposal.status is Status.OPEN
-    awaited = [each for each in view.electors if each not in voted] if is_open else []
+    awaited = awaited_voters(view)
+    begins_at_s = upgrade_time_s(client, proposal.number) if isinstance(proposed.action, Upgrade) else None
     return ShownProposal(
         number=proposal.number,
         status=proposal.status,
@@ -140,7 +151,7 @@ def _shown(client: Client, listed: Proposal) -> ShownProposal:
         opened_at_s=proposal.opened_at_s,
         ends_at_s=proposal.expires_at_s if is_open else proposal.closed_at_s,
         action=msgspec.to_builtins(proposed.action),
-        effect=effect_of(proposed.action, meters=proposed.meters),
+        effect=effect_of(client, proposed.action, meters=proposed.meters, begins_at_s=begins_at_s),
         changes=_changes(client, proposal) if is_open else [],
         votes=view.votes,
         yes=view.yes,
@@ -148,7 +159,7 @@ def _shown(client: Client, listed: Proposal) -> ShownProposal:
         needed=view.needed,
         awaited=awaited,
         commands=_commands(proposal.number) if the_portal().town.settings.organisation in awaited else [],
-        risks=list(map(translated, risks_of(client, proposal))),
+        risks=list(map(translated, risks_of(client, proposed.action))) if is_open else [],
     )
 
 
@@ -170,78 +181,28 @@ def _changes(client: Client, proposal: Proposal) -> list[Change]:
     ]
 
 
-def effect_of(action: actions.AnyAction, *, meters: int = 0) -> str:
+def effect_of(
+    client: Client, action: AnyAction, *, meters: int | None = None, begins_at_s: int | None = None
+) -> str:
     """Describe in the user's language what a governance action does if its proposal passes."""
-    fields = {name: getattr(action, name) for name in action.__struct_fields__}
-    sentences: dict[type, str] = {
-        actions.AddOrganisation: gettext("%(organisation)s becomes a member, and can read the ledger."),
-        actions.RemoveOrganisation: gettext(
-            "%(organisation)s is removed with its validators, and its homes can no longer trade."
-        ),
-        actions.AddManufacturer: gettext("Meters of the manufacturer %(manufacturer)s are trusted."),
-        actions.RemoveManufacturer: gettext(
-            "Meters of the manufacturer %(manufacturer)s are no longer trusted. Past bills stay valid."
-        ),
-        actions.SetPluginBudget: gettext(
-            "A call of a member's contract may take %(steps)s steps, at a call depth of up to %(call_depth)s."
-        ),
-        actions.AddValidator: gettext(
-            "The node %(node)s of %(organisation)s is offered a validator's seat, and with it a vote."
-        ),
-        actions.RemoveValidator: gettext(
-            "The node %(node)s loses its validator's seat, and its organisation that vote."
-        ),
-        actions.ReinstateValidator: gettext("The node %(node)s is offered its seat again."),
-        actions.SetParameters: gettext("Parameters of the ledger change for all members."),
-        actions.CancelUpgrade: gettext("The planned upgrade is cancelled."),
-    }
-    said = [sentences.get(type(action), "") % fields]
-    match action:
-        case actions.RemoveManufacturer():
-            said.append(gettext("Meters affected: %(meters)s.", meters=meters))
-        case actions.AddValidator(instead_of=str(node)):
-            said.append(gettext("The seat of %(node)s ends then.", node=node))
-        case actions.ReinstateValidator(public_key=bytes()):
-            said.append(gettext("It gets a new key."))
-        case actions.SetObservers():
-            is_open = action.admission is Admission.OPEN
-            said.append(
-                gettext("Any node may follow the ledger.")
-                if is_open
-                else gettext("Only listed nodes may follow the ledger.")
-            )
-            if action.add:
-                said.append(gettext("These nodes are added: %(nodes)s.", nodes=", ".join(action.add)))
-            if action.remove:
-                said.append(gettext("These nodes are removed: %(nodes)s.", nodes=", ".join(action.remove)))
-        case actions.BookPayment():
-            said.append(
-                gettext(
-                    "A payment of %(amount)s by %(debtor)s to the former member %(creditor)s is booked. Vote "
-                    "for it only if you have seen the bank's confirmation.",
-                    amount=cents(action.amount_nano),
-                    debtor=action.debtor,
-                    creditor=action.creditor,
-                )
-            )
-        case actions.SetIssuingLimit():
-            said.append(
-                gettext(
-                    "%(organisation)s may be liable for up to %(amount)s.",
-                    organisation=action.organisation,
-                    amount=cents(action.limit_nano),
-                )
-            )
-        case actions.Upgrade():
-            contracts = [f"Wattloom {action.version}"] if action.version else []
-            contracts += [f"{name} {version}" for name, version in action.plugins.items()]
-            said.append(
-                gettext(
-                    "From block %(height)s on, these rules hold: %(rules)s. A node without them stops.",
-                    height=action.from_height,
-                    rules=", ".join(contracts),
-                )
-            )
-            if action.plugins:
-                said.append(gettext("A member's contract is trusted code, which can halt the network."))
-    return " ".join(said).strip() or type(action).__name__
+    said = describe_effect(
+        action,
+        meters=meters,
+        begins=None if begins_at_s is None else the_portal().local(begins_at_s),
+        owners=node_owners(client) if isinstance(action, SetObservers) else None,
+        say_money=cents,
+    )
+    return " ".join(map(translated, said))
+
+
+@bp.app_template_global()
+def change_label(ledger_name: str) -> str:
+    """Return the label of a number that a vote can change."""
+    return translated(LABELS.get(ledger_name, ledger_name))
+
+
+@bp.app_template_global()
+def change_value(ledger_name: str, value: int) -> str:
+    """Return such a number in an ordinary unit."""
+    _, kind = split_unit(ledger_name)
+    return cents(value) if kind is Kind.MONEY else translated(show_value(kind, value))

@@ -12,14 +12,17 @@ from babel.dates import format_timedelta
 from babel.numbers import format_decimal
 from flask import g
 
+from chaincode.accounts.currencies import Currencies
 from chaincode.api import Int64Array
 from market.portal.context import the_portal
 from market.portal.formats import as_cents, as_shown, cent_sign
 from market.portal.language import gettext, locale, with_local_day
+from market.portal.signing import reader_of
 from market.read_model.indexer import PARTY, batched_orders
 from market.read_model.search import IndexEntry
 from market.storage.heartbeat import read_heartbeat
 from market.tariffs.tariff import TariffError
+from network.client import ClientError
 from network.describing.results import SCALES, TIMES_S
 from wattloom.messages import Text
 
@@ -202,10 +205,19 @@ def _currency() -> str:
     """Return the tariff's currency; the console has to open while the tariff is missing."""
     if "currency" not in g:  # a broken tariff would be read again for each amount
         try:
-            g.currency = the_portal().currency
+            g.currency = the_portal().currency if the_portal().town.has_market else _stated_currency()
         except TariffError:
             g.currency = ""
     return str(g.currency)
+
+
+def _stated_currency() -> str:
+    """Return the currency that the members have stated on the ledger; empty unless there is exactly one."""
+    with suppress(ClientError), reader_of("auditor") as client:
+        stated = set(client.evaluate("accounts:read_currencies", None, Currencies).by_organisation.values())
+        if len(stated) == 1:
+            return stated.pop()
+    return ""
 
 
 WORDS: Final = (

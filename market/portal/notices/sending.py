@@ -10,6 +10,7 @@ from market.portal.context import Portal
 from market.portal.language import gettext
 from market.portal.notices.due import FRESH_S, due_notices
 from market.portal.notices.subscriptions import Subscription
+from market.portal.notices.voters import tell_voters
 from market.storage.mail import MailDeclined, NoMailServer, NotSent, connected, send
 from market.storage.settings import MailSettings
 from wattloom.errors import WattloomError
@@ -38,6 +39,7 @@ def keep_sending(app: Flask, portal: Portal, url: str) -> None:
         with connected(mail, portal.town.path):  # so a server that is away shows before a notice needs it
             pass
         send_due(app, portal, mail, url)
+        tell_voters(app, portal, mail, url)
 
     def start() -> None:
         while portal.town.mail is None:  # until then, the health checks do not list this task

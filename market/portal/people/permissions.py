@@ -62,6 +62,7 @@ NEEDED: Final[dict[str, Need]] = {
     "console.grid.limit": GRID,
     "console.utilities.book": PAYMENTS,
     "console.utilities.invoice": PAYMENTS,
+    "console.voting": ADMINISTRATION,
     "homes": NO_PERMISSION,
     "office.accounts": CUSTOMER_DATA,
     "office.accounts.regroup": PAYMENTS,

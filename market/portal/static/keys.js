@@ -1,4 +1,4 @@
-// A home's own key: the browser makes it, keeps it and signs with it. No script can read it, not even this one.
+// A home's own key, or an administrator's voting key: the browser makes it, keeps it and signs with it. No script can read it, not even this one.
 const hex = (buffer) => Array.from(new Uint8Array(buffer), (byte) => byte.toString(16).padStart(2, "0")).join("");
 const bytes = (text) => Uint8Array.from(text.match(/../g), (pair) => parseInt(pair, 16));
 
@@ -44,4 +44,13 @@ document.addEventListener("submit", (event) => {
 
 for (const note of document.querySelectorAll("[data-key-here]")) {
   find(note.dataset.publicKey).then((key) => key && (note.textContent = note.dataset.keyHere));
+}
+
+// A page has a part for each voting key. It shows those of the keys that this browser keeps, or says that it has none.
+for (const part of document.querySelectorAll("[data-with-key]")) {
+  find(part.dataset.withKey).then((key) => {
+    if (!key) return;
+    part.hidden = false;
+    for (const note of document.querySelectorAll("[data-without-key]")) note.hidden = true;
+  });
 }

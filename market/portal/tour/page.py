@@ -2,6 +2,7 @@
 
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import date
 from enum import StrEnum
@@ -24,6 +25,7 @@ from flask import (
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import PageResponse, show
+from market.portal.console.voting import CERTIFIES
 from market.portal.context import Portal, the_portal
 from market.portal.form_results import is_navigation
 from market.portal.people.access import current_account, public, start_session
@@ -158,6 +160,7 @@ class Demo:
     opens_s : the portal's time until the market has done its first duty
     other_url : the second utility's portal, if there is one
     changed_sign_ins : the accounts with which the tour has last failed to sign in
+    certify : certifies a visitor's voting key, by its holder's name and its public key
     """
 
     state: DemoState
@@ -166,10 +169,12 @@ class Demo:
     opens_s: int = 0
     other_url: str = ""
     changed_sign_ins: set[str] = field(default_factory=set)
+    certify: Callable[[str, str], None] | None = None
 
     def attach(self, app: Flask) -> None:
         """Add the start page to a portal's application, and the banner to its other pages."""
         app.extensions[EXTENSION] = self
+        app.extensions[CERTIFIES] = self.certify
         with app.app_context():
             self.state.portals.append(the_portal())
         app.jinja_env.globals["demo_state"] = self.state

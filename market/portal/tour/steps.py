@@ -254,6 +254,11 @@ def _utilities_step(month: date, shared_day: date | None) -> TourStep:
     validators = _staff(
         gettext("Validators"), "/console/network", gettext("The ledger goes on if one of the four fails.")
     )
+    vote = _staff(
+        gettext("Your vote"),
+        "/console/proposals",
+        gettext("Two members are in favour, and your vote decides. Members then shows the new limit."),
+    )
     return TourStep(
         name="utilities",
         title=gettext("Two utilities, one community"),
@@ -263,6 +268,7 @@ def _utilities_step(month: date, shared_day: date | None) -> TourStep:
             *([bill] if shared_day else []),
             statement,
             validators,
+            vote,
         ],
     )
 

@@ -228,8 +228,9 @@ def _look(town: Town, databases: _Databases, cache: SizeCache) -> list[Check]:
         town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last, records, cache
     )
     for name, probe in PROBES.items():
-        found += _guarded(name, partial(probe, moment))
-    if records is not None:
+        if town.has_market or name in ("portal", "ledger"):
+            found += _guarded(name, partial(probe, moment))
+    if records is not None and town.has_market:
         found += _guarded("work", partial(_work, moment, records, views))
     found = release.with_too_old(found)
     return _worst_first(_dated(moment, found))

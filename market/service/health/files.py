@@ -279,7 +279,7 @@ def officer_expiries(town: Town) -> list[Expiry]:
     """Return the expiry of each officer's certificate, in Unix seconds."""
     return [
         (Message("the certificate of keys/%(name)s", name=name), min(map(_ends_s, town.member(name).chain)))
-        for name in OFFICERS
+        for name in (OFFICERS if town.has_market else ["auditor"])
     ]
 
 

@@ -20,6 +20,7 @@ from chaincode.registry.errors import ClientRevoked, PartyBound
 from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
 from market.service.health.expiry import check_issuing_limit
+from market.service.health.governance import check_governance
 from market.service.health.moment import CheckMoment, some_of
 from market.service.health.votes import check_votes
 from market.storage.book_gate import follow_book_gate
@@ -173,8 +174,10 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
             yield CLOCK.failing(check.text, remedy=OWN_LEDGER_AHEAD) if is_own_clock else check
         with suppress(ClientError):  # a lost gateway, which another check reports
             yield _timers(client)
-            yield check_votes(moment, client)
-            yield check_issuing_limit(town, client)
+            yield from check_governance(town, client)
+            if town.has_market:
+                yield check_votes(moment, client)
+                yield check_issuing_limit(town, client)
         if town.settings.market_id != town.settings.organisation:
             follow_book_gate(town)
             with suppress(ClientError):  # a lost gateway, which another check reports
@@ -185,7 +188,7 @@ def check_ledger(moment: CheckMoment) -> Iterator[Check]:
                     else ORDER_BOOKS.ok(Message("their slots and days are ours"))
                 )
         if not is_own:
-            with connect(identity=town.member("utility")) as utility:
+            with connect(identity=town.member("utility") if town.has_market else auditor) as utility:
                 yield from _locked_out(utility)
             with suppress(ClientError):  # a wrong clock or a lost gateway, which other checks report
                 if not newest.found.behind_blocks:  # old blocks do not tell who signs now

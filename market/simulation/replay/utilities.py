@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, cast
 
+from chaincode.governance.messages import CastVote, Proposal, Propose, SetIssuingLimit
 from identity.certificates import Authority
 from identity.parsing import parse
 from market.holds.folder import HoldFolder, HoldSettings
@@ -31,8 +32,11 @@ from market.storage.ledger import endpoint_of
 from market.storage.membership import Membership, membership
 from market.storage.settings import MarketKind
 from network.client import Client
-from network.consortium.governance import administrator
+from network.consortium import voting_keys
+from network.consortium.effects import read_issuer
+from network.consortium.governance import administrator, administrator_client
 from network.consortium.layout import NetworkFolder
+from wattloom import DAY_S
 from wattloom.ports import free_address
 
 HOST: Final = "north"
@@ -117,6 +121,24 @@ def found_community(towns: Sequence[Town], first_day: date) -> None:
                 utility, town, name="valley", partners=names, first_day=first_day
             )
             sign_charter(utility, town, charter)
+
+
+def open_tour_proposal(network: Path) -> None:
+    """Let east propose to double its issuing limit, and south agree, so that the host's vote decides."""
+    folder = NetworkFolder.open(network)
+    with administrator_client(folder, "east") as east:
+        doubled = SetIssuingLimit(organisation="east", limit_nano=2 * read_issuer(east, "east").limit_nano)
+        wish = Propose(action=doubled, open_for_s=30 * DAY_S)
+        number = east.submit("governance:propose", wish, Proposal).result.number
+    for name in ("east", "south"):
+        with administrator_client(folder, name) as voter:
+            voter.submit("governance:vote", CastVote(number=number, approve=True))
+
+
+def certify_visitor(network: Path, organisation: str, holder: str, public_key: str) -> None:
+    """Certify a voting key, as the organisation's operator would with its root key."""
+    folder = NetworkFolder.open(network)
+    voting_keys.certify(folder, Authority.load(folder.organisation_path(organisation)), holder, public_key)
 
 
 def certify_meters(homes: Mapping[Town, Sequence[str]], *, now_s: int) -> None:

@@ -198,6 +198,10 @@ TABLE = {
         POST /console/charters/new
         POST /console/charters/<charter_id>/sign
         POST /console/charters/<charter_id>/leave
+        GET,POST /console/proposals/new/<action>
+        POST /console/proposals/<int:number>
+        POST /console/proposals/key
+        POST /console/proposals/sign
         POST /console/utilities
         POST /console/utilities/invoice
         GET /office/accounts[.json]

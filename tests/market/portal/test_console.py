@@ -18,7 +18,7 @@ from jsonschema import Draft202012Validator
 
 from chaincode.auction.batch_records import PlaceBatch
 from chaincode.auction.records import SlotStatus
-from chaincode.governance.messages import AnyAction, Upgrade
+from chaincode.governance.messages import AnyAction
 from chaincode.transactive.circle_records import Fate
 from market.households.household import Household
 from market.households.readings import Source
@@ -26,7 +26,6 @@ from market.portal.app import create_app
 from market.portal.console import block_list, explorer, market_day
 from market.portal.console.blocks import verdict_on
 from market.portal.console.ledger import index_blocks, read_ledger
-from market.portal.console.proposals import effect_of
 from market.portal.console.words import decoded, field_text
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
@@ -34,6 +33,7 @@ from market.portal.people.visits import KEPT_S, Visit
 from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
 from market.service.views import open_views
+from network.consortium.effects import describe_effect
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
 from tests.market.portal.consortium import HOSTILE, OWED_NANO, client_of, make_consortium
 from tests.market.portal.support import signed_in
@@ -388,12 +388,13 @@ def test_a_proposal_shows_its_effect_its_votes_and_the_command_to_vote(console):
     assert (closed["effect"], closed["commands"]) == ("east may be liable for up to 500.00 EUR.", [])
 
 
-def test_every_kind_of_action_has_its_effect_in_words(console):
-    with console.app.test_request_context():
-        for kind in get_args(AnyAction):
-            needed = [each.name for each in msgspec.structs.fields(kind) if each.required]
-            assert effect_of(kind(**dict.fromkeys(needed, 7))).endswith("."), kind
-        assert "trusted code" in effect_of(Upgrade(plugins={"board": 2}, from_height=7))
+def test_every_kind_of_action_has_its_form_and_its_effect_in_words(console):
+    staff = signed_in(console.app, console.portal, Role.STAFF, name="administrator")
+    for kind in get_args(AnyAction):
+        needed = [each for each in msgspec.structs.fields(kind) if each.required]
+        action = kind(**{each.name: b"7" if "certificate" in each.name else 7 for each in needed})
+        assert str(describe_effect(action)[0]).endswith("."), kind
+        assert "Show the effect" in staff.get(f"/console/proposals/new/{kind.__struct_config__.tag}").text
 
 
 def test_a_members_text_stays_text_in_pages_and_exports(console):

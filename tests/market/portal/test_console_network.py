@@ -1,60 +1,26 @@
 """The console of a new town on four real validators, and of towns that releases have stored."""
 
 import shlex
-import time
-from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 
 import pytest
 
 from market.portal.app import create_app
 from market.portal.console.ledger import index_blocks, learn_nodes
-from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
-from market.read_model.views import Views
+from market.portal.people.accounts import Role
 from market.service.health.checks import town_checks
-from market.service.views import open_views
 from market.storage.folder import Town
 from market.storage.heartbeat import file_of
-from market.storage.ledger import endpoint_of
 from network.client import Client
 from network.consortium import processes
-from network.consortium.checks import with_free_ports
-from network.consortium.create import create_network
-from network.consortium.spec import parse_spec
-from tests.market.portal.conftest import patient_portal, with_ledger
+from tests.market.portal.conftest import with_ledger
+from tests.market.portal.console_network import portal_of, town_on_network
 from tests.market.portal.support import signed_in
 from tests.network.waiting import wait_for
 from tests.releases.shell import RELEASES, run, unpack
 from wattloom.health import State
 
 pytestmark = pytest.mark.long
-
-
-@contextmanager
-def portal_of(town, now_s=time.time):
-    with ExitStack() as stack, patient_portal():
-        opened = (town.records(), open_views(town), Accounts(town.accounts_url))
-        records, views, accounts = (stack.enter_context(closing(each)) for each in opened)
-        yield Portal(town, records, Views(views), accounts, now_s, lambda: endpoint_of(town))
-
-
-@contextmanager
-def town_on_network(folder):
-    """Yield a network, with one open proposal, and the portal of a town without homes."""
-    spec = parse_spec("{organisations: [north, east, south, west], parameters: {heartbeat_s: 1}}")
-    network = create_network(with_free_ports(spec), folder / "net")
-    (folder / "limit.json").write_text(
-        '{"type": "set_issuing_limit", "organisation": "east", "limit_nano": 9000000000000}'
-    )
-    try:
-        processes.start(network.nodes())
-        run(f"market init {folder}/town --network {folder}/net --organisation north")
-        run(f"network propose {folder}/net {folder}/limit.json --as east")
-        with portal_of(Town(folder / "town")) as portal:
-            yield network, portal
-    finally:
-        processes.stop(network.nodes())
 
 
 def test_the_console_names_a_validator_that_is_down_and_its_command_votes(

@@ -33,6 +33,19 @@ def test_the_demo_of_two_utilities_bills_a_day_on_four_validators(tmp_path_facto
             assert incomplete_duties(demo.folder / "north") == incomplete_duties(demo.folder / "east") == []
 
 
+def cast_vote(stop, page):
+    """At the tour's vote, make a key, pass the proposal, and see the new limit."""
+    if stop != "Your vote":
+        return
+    limit = page.inner_text("main .facts b")
+    for button in ("Make a voting key", "Vote for it", "Sign as staff"):
+        with page.expect_navigation():
+            page.get_by_role("button", name=button).click()
+    with page.expect_navigation():
+        page.locator("#done").get_by_role("link", name="Members").click()
+    assert limit in page.locator("#members tr", has_text="east").inner_text()
+
+
 @pytest.mark.timeout(2_400)
 @pytest.mark.usefixtures("engine_program")
 def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(tmp_path_factory):
@@ -51,7 +64,7 @@ def test_a_visitor_follows_the_tour_of_two_utilities_and_stops_a_validator(tmp_p
         skip_to(signed_in(north, "staff", PASSWORD), "session")  # anna's button leads to her trade's bill
         check_past(north, "anna", homes=homes // 2, past_days=past_days)
         check_past(east, "ben", homes=homes // 2, past_days=past_days)
-        assert follow_tour(north) == [*STEPS[:7], "utilities", *STEPS[7:]]
+        assert follow_tour(north, cast_vote) == [*STEPS[:7], "utilities", *STEPS[7:]]
         wait_for(lambda: stage() in ("held", "delivered", "paid"), "east's neighbour has put the money aside")
 
         console = signed_in(north, "staff", PASSWORD)

@@ -80,7 +80,7 @@ class Site:
         self._values = {"day": day, "month": f"{day:%Y-%m}", "period": day, "name": HOME, "table": "sums"}
         self._values |= {"number": 1, "height": 2, "place": 0, "filename": "icon.svg", "trade_id": "0"}
         self._values |= {"home": HOME, "charter_id": "0", "year": day.year, "offer_id": "0"}
-        self._values |= {"organisation": "town"}
+        self._values |= {"organisation": "town", "action": "upgrade"}
 
     def _watched(self, view):
         @wraps(view)

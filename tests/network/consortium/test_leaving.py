@@ -1,12 +1,16 @@
 """Three utilities and a neutral member, each with its own folder and keys, admit a fifth and lose one."""
 
 import json
+import re
 import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
+from urllib.error import HTTPError
+from urllib.parse import urlencode
+from urllib.request import HTTPCookieProcessor, build_opener
 
 import pytest
 
@@ -20,6 +24,7 @@ from network.consortium.gateways import gateway_addresses, gateway_roots
 from network.consortium.governance import administrator, administrator_client, gateway_client
 from network.consortium.layout import NetworkFolder
 from network.consortium.probe import probe_node
+from tests.market.portal.visitor import signed_in
 from tests.network.consortium.shell import assert_mistake, run
 from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.ports import reserve_hundred
@@ -129,6 +134,25 @@ def valley(tmp_path):
         yield made
 
 
+def look_at_the_neutral_console(valley):
+    url, invitation = re.search(
+        r"(http\S+)(/welcome/\S+)", (valley.path / "neutral.log").read_text()
+    ).groups()
+    account = {"name": "mayor", "password": "three plain words"}
+    build_opener(HTTPCookieProcessor()).open(url + invitation, urlencode(account).encode(), TIMEOUT_S).close()
+    visit = signed_in(url, **account)
+    chain = wait_for(lambda: (found := visit("/console/network.json")["chain"])["term"] and found, "a term")
+    assert [node["organisation"] for node in chain["term"]["nodes"]] == sorted(FOUNDERS)
+    start = visit("/")
+    assert "A hold needs 3 of its 4 nodes, so 1 can fail." in start
+    for path in set(re.findall(r'href="(/[^"]*)"', start)):
+        visit(path)  # every link leads to a page
+    assert "/office/" not in start
+    with pytest.raises(HTTPError, match="404") as refusal:
+        visit("/office/bank")
+    refusal.value.close()
+
+
 def owe_and_be_owed(valley):
     """Let north owe south 40 EUR, and south owe east 7 EUR."""
     for name in ("north", "south"):
@@ -164,6 +188,7 @@ def test_a_member_is_replaced_and_removed_with_debts_and_then_gets_nothing_more(
     for name in FOUNDERS[:3]:
         valley.register_hold_node(name)
     valley.submit("north.ann", "home", "escrow:open_term", None)
+    look_at_the_neutral_console(valley)
     owe_and_be_owed(valley)
 
     today = datetime.now(UTC).date()
