@@ -271,7 +271,7 @@ def test_a_renewal_is_logged_with_its_authority_and_the_homes_that_it_takes_back
         ("feed_in_cents_per_kwh", "9.5", "9,5"),
         ("amount", "504.31", "504,31"),
         ("charges Strom", "cents_per_kwh: 12.5, part: energy", "ct/kWh: 12,5, Art des Preises: Energie"),
-        ("meter_fees", '(name: "part: 1.5", per_month: 1.5)', '(Name: "part: 1.5", pro Monat: 1,5)'),
+        ("meter_fees", '(name: "part: 1.5", per_month: 1.5)', '(Name: "part: 1.5", je Monat: 1,5)'),
         ("corrected_price", "feed_in cents_per_kwh: 8.5", "Einspeisung ct/kWh: 8,5"),
         ("tariff_before", "-, Eco shares=no", "übliche Preise, Eco teilt nicht"),
         ("customer_number", "22.25", "22.25"),
