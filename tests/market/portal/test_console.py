@@ -577,3 +577,4 @@ def test_no_check_quotes_a_customer_to_an_auditor(sign_in, portal, request):
         assert "Mill Lane" in staff.get(path).text
         assert "Mill Lane" not in auditor.get(path).text
     assert 'id="market.customers"' in auditor.get("/console").text
+    assert "which your account may not see" in auditor.get("/console").text

@@ -40,6 +40,12 @@ def test_only_an_incoming_payment_replaces_one_that_the_ledger_has_recorded(cent
     assert claim.paid_cents == paid_cents
 
 
+def test_the_item_of_a_quarter_has_its_last_month_and_its_amount_includes_kept_earnings():
+    item = claim_of(-100, carried_cents=-50, head={"first": "2026-10-01", "last": "2026-12-31"}).item()
+    assert (item.month, item.last_month, item.amount_cents) == ("2026-10", "2026-12", -150)
+    assert claim_of(100).item().last_month is None
+
+
 def test_a_payout_by_hand_beyond_the_credit_is_not_backed():
     claim = claim_of(-100)
     book_by_hand(claim, -150)

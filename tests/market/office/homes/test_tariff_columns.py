@@ -81,6 +81,10 @@ def test_a_command_counts_from_the_clocks_day_while_the_service_is_stopped(town,
     monkeypatch.setattr("market.office.today.market_now_s", lambda *_: start_s(LATER))
     assert attempt("market customer", town.path, "ann", "--set", "tariff=Heat pump", "--write").exit_code == 0
     assert choices_of(records) == [("Heat pump", None, True, "2024-09-04")]
+    later = ("--set", "tariff=Dynamic", "--set", "tariff_since=2024-10-01")
+    preview = attempt("market customer", town.path, "ann", *later).output
+    assert "Heat pump -> Dynamic" in preview
+    assert "tariff_before" not in preview
 
 
 def test_only_a_typed_day_corrects_invoices(take, monkeypatch):
