@@ -22,7 +22,7 @@ from sqlalchemy import insert, update
 
 from benchmarks.load import cpu_s, latencies_ms
 from benchmarks.portal_town import large_town, traded_town
-from loadtest.testbed.town import sign_in_all
+from loadtest.testbed.new_rehearsal import sign_in_all
 from market.read_model.database import bills
 from market.service.views import open_views
 from market.storage import records

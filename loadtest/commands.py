@@ -3,22 +3,23 @@
 import math
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from shlex import quote
-from typing import Annotated, Literal, NoReturn
+from typing import TYPE_CHECKING, Annotated, Literal, NoReturn
 
 import typer
 from msgspec.structs import asdict, replace
 
 from identity.passphrases import PassphraseFile
 from loadtest.generator.arrivals import Arrivals, Pattern, check_rate
-from loadtest.generator.traffic import AT_HOME_PERCENT, VIEWS_A_DAY, Traffic
+from loadtest.generator.traffic import AT_HOME_PERCENT, TOWN_HOMES, VIEWS_A_DAY, Traffic
 from loadtest.report import sizing, tables
 from loadtest.report.checks import AGAINST, TOLERANCE_PERCENT, check_targets, check_town_targets, compare_runs
 from loadtest.report.records import Check, Report, Setup, TownRun, read_report
 from loadtest.report.town_sizing import DEVICES_PERCENT, check_town, find_limits, fit_town, size_town
 from wattloom.ports import LOOPBACK
+from wattloom.processes import check_interrupt, until_stopped
 from wattloom.terminal import (
     AsJson,
     Commands,
@@ -35,6 +36,10 @@ from wattloom.terminal import (
     whole_numbers,
 )
 
+if TYPE_CHECKING:
+    from loadtest.generator.process import Master
+    from loadtest.testbed.rehearsal import Rehearsal
+
 app = Commands(
     "loadtest", help="Measure throughput and latency with Locust, and size machines for a number of homes."
 )
@@ -42,11 +47,11 @@ app = Commands(
 MAX_VALIDATORS = 40
 MAX_ARRIVALS = 5_000_000
 SECONDS = 4
-TOWN_HOMES = 100
+BASE_PORT = 17_500
 PAGE = Path("loadtest.html")
 MASTER_PORT = 5557
 EXISTING = "An existing ledger"
-WORKERS = "Locust workers, for an existing ledger"
+WORKERS = "Locust workers, for a rehearsal or an existing ledger"
 
 Seconds = Annotated[
     int,
@@ -159,6 +164,13 @@ def run(
             "it for several. Default: all installed contracts.",
         ),
     ] = None,
+    rehearsal: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder of `wattloom loadtest rehearse`, such as rehearsal, whose machines `town` or "
+            "`portal` loads. Default: start new servers on this machine."
+        ),
+    ] = None,
     network: Annotated[
         Path | None,
         typer.Option(
@@ -221,7 +233,7 @@ def run(
         typer.Option(rich_help_panel=WORKERS, min=1, max=65_535, help="Port on which to listen for workers."),
     ] = MASTER_PORT,
 ) -> None:
-    """Load new test servers or an existing staging ledger, and write a report.
+    """Load new test servers, a rehearsal or an existing staging ledger, and write a report.
 
     A town gets the load of its homes; all other scenarios go up to the servers' limit. This takes a minute
     or two. The exit code is 1 if a request fails or gets no answer, a worker is lost, more than 1 % of the
@@ -229,16 +241,17 @@ def run(
     """
     from loadtest.generator.process import Master
     from loadtest.runs.matrix import make_report
-    from loadtest.runs.scenario import TOWN, run_scenario, setup_of
+    from loadtest.runs.scenario import PORTAL, TOWN, run_scenario, setup_of
+    from loadtest.testbed.rehearsal import Rehearsal
     from loadtest.testbed.staging import target_of
-    from network.consortium.create import ANYWHERE
 
     setup = setup_of(scenario, validators, users=users, small=small, own_calls=own_calls)
-    has_new_ledger = not (network or gateway or scenario in (TOWN, "portal"))
+    has_new_ledger = not (network or gateway or scenario in (TOWN, PORTAL))
     plugins = _choose_plugins(plugin or (), has_new_ledger=has_new_ledger)
+    _check_workers(setup, expect_workers, is_elsewhere=bool(rehearsal or network or gateway))
     target = None
     if network or gateway:
-        _check_existing(setup, expect_workers)
+        _check_existing(setup)
         target = target_of(
             chain_id=chain_id,
             network=network,
@@ -247,8 +260,12 @@ def run(
             authority=authority,
             passphrase_file=passphrase_file,
         )
-    elif gateway_ca or authority or chain_id or expect_workers:
-        fail("--gateway-ca, --authority, --chain-id and --expect-workers need --network or --gateway")
+    elif gateway_ca or authority or chain_id:
+        fail("--gateway-ca, --authority and --chain-id need --network or --gateway")
+    staged = Rehearsal(rehearsal) if rehearsal else None
+    if staged:
+        is_resized = homes is not None or at_home_percent != AT_HOME_PERCENT
+        setup = replace(_setup_in(staged, setup, is_resized=is_resized), workers=expect_workers)
     master = Master(expect_workers, master_bind_host, master_bind_port) if expect_workers else None
     if master is None and (master_bind_host, master_bind_port) != (LOOPBACK, MASTER_PORT):
         fail("--master-bind-host and --master-bind-port: also give --expect-workers")
@@ -259,7 +276,7 @@ def run(
         others["--arrivals"] = None if arrivals is Pattern.POISSON else True
         if given := [name for name, value in others.items() if value is not None]:
             fail(f"{given[0]}: does not apply to `town`, whose load follows from --homes; leave it out")
-        _run_town(setup, traffic, seconds=seconds, max_p95_ms=max_p95_ms, out=out)
+        _run_town(setup, traffic, staged, master, seconds=seconds, max_p95_ms=max_p95_ms, out=out)
     if homes is not None or traffic != Traffic(homes=TOWN_HOMES):
         fail("--homes, --at-home-percent and --views-a-day are for the scenario `town`; try --users")
     if rate is not None:
@@ -276,10 +293,7 @@ def run(
         )
     if earlier and setup not in [each.setup for each in earlier.runs]:
         fail(f"--against {against}: has no run of {setup} with {setup.users} users; use the same options")
-    if master:
-        master.check_address()
-        host = "THIS_MACHINE" if master.host == ANYWHERE else master.host
-        tell(f"start each worker with: {worker_command(scenario, host, master.port)}")
+    _announce(master, scenario)
     with _reporting_breaks(str(setup), out), show_progress() as shown:
         found = run_scenario(
             setup,
@@ -287,7 +301,7 @@ def run(
             seconds=seconds,
             per_s=rate,
             tell=shown.begin,
-            target=target,
+            target=target or staged,
             master=master,
             plugins=plugins,
         )
@@ -300,14 +314,85 @@ def run(
 
 
 @app.command()
+def rehearse(
+    market: Annotated[Path, typer.Argument(help="Folder of the real market, whose ledger must be running.")],
+    folder: Annotated[Path, typer.Argument(help="New folder for the rehearsal, such as rehearsal.")],
+    host: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NAME",
+            help="Machine of the rehearsal, such as market.example.org; repeat it for several. The first "
+            "runs the market, and the others run the nodes. Default: this machine alone.",
+        ),
+    ] = None,
+    base_port: Annotated[
+        int,
+        typer.Option(
+            min=1_024, max=64_000, help="First of the rehearsal's ports: ten, and ten for each node."
+        ),
+    ] = BASE_PORT,
+    homes: Annotated[
+        int | None, typer.Option(min=1, help="Number of homes, such as 1000. Default: as in the market.")
+    ] = None,
+    at_home_percent: Annotated[
+        float | None,
+        typer.Option(
+            min=0,
+            max=100,
+            help="Share of the homes that run their own agent, in percent, such as 10. Default: as in the "
+            "market, but at least three homes.",
+        ),
+    ] = None,
+) -> None:
+    """Make a rehearsal of a market: its rules, tariff, size and validators, with generated homes.
+
+    All keys are new. The market and its ledger are only read.
+    """
+    from loadtest.testbed.installation import read_installation
+    from loadtest.testbed.new_rehearsal import make_rehearsal
+
+    if math.isnan(at_home_percent or 0):
+        fail("--at-home-percent must be a number, such as 10")
+    real = read_installation(market, homes=homes, at_home_percent=at_home_percent)
+    with show_progress() as shown:
+        shown.begin(f"{real.traffic.homes:,} homes get keys and accounts")
+        plan = make_rehearsal(real, folder, hosts=host or [LOOPBACK], base_port=base_port)
+    name = quote(str(folder))
+    tell(f"{folder} has {len(plan.homes):,} homes on the ledger {plan.chain_id}; copy it to each machine")
+    for each in plan.hosts:
+        tell(f"on {each}, run: wattloom loadtest serve {name} --host {each}")
+    tell(f"then run: wattloom loadtest run town --rehearsal {name}")
+
+
+@app.command()
+def serve(
+    folder: Annotated[Path, typer.Argument(help="This machine's copy of the rehearsal's folder.")],
+    host: Annotated[str, typer.Option(help="Name of this machine in the rehearsal.")] = LOOPBACK,
+) -> None:
+    """Let load tests start and measure this machine's servers of a rehearsal, until interrupted.
+
+    Each run gets new servers, whose data is deleted afterwards.
+    """
+    from loadtest.testbed.control import control_server
+    from loadtest.testbed.host import Host
+    from loadtest.testbed.rehearsal import Rehearsal
+
+    with until_stopped(), control_server(Host(Rehearsal(folder), host)) as server:
+        tell(f"{host} waits for `wattloom loadtest run` on port {server.server_port}")
+        while True:
+            server.handle_request()
+            check_interrupt()  # the server catches an interruption that comes during a request
+
+
+@app.command()
 def locustfile(
     scenario: Annotated[str, typer.Argument(help="Name of a scenario, such as orders.")],
 ) -> None:
     """Print the path of a scenario's Locust file, to give to `locust -f` or to copy."""
-    from loadtest.runs.scenario import USERS, locustfile_of
+    from loadtest.runs.scenario import TOWN, USERS, locustfile_of
 
-    if scenario not in USERS:
-        fail(f"{scenario}: choose one of {', '.join(USERS)}")
+    if scenario not in (*USERS, TOWN):
+        fail(f"{scenario}: choose one of {', '.join(USERS)}, {TOWN}")
     typer.echo(locustfile_of(scenario))
 
 
@@ -424,7 +509,9 @@ def size(
     reports = {path: read_report(path) for path in report or ()}
     for path, each in reports.items():
         if any(run.setup.chain_id for run in each.runs):
-            fail(f"--report {path}: lacks the nodes' CPU time; run the test without --network and --gateway")
+            fail(
+                f"--report {path}: lacks the nodes' CPU time; to size your servers, run `town` in a rehearsal"
+            )
         if not (each.towns or any(run.quarter_hour for run in each.runs)):
             fail(f"--report {path}: has no town and no orders; make one with `wattloom loadtest run town`")
     costs = sizing.costs_of(list(reports.values()))
@@ -472,24 +559,49 @@ def worker_command(scenario: str, host: str, port: int) -> str:
 
     It avoids `-f -`, because a worker holds a CA's key, and Locust does not authenticate the master.
     """
-    from loadtest.runs.scenario import USERS
+    from loadtest.runs.scenario import PORTAL, TOWN, USERS
 
     installed = f'"$(wattloom loadtest locustfile {scenario})"'
-    file = installed if scenario in USERS else quote(Path(scenario).name)
-    return (
-        f"locust -f {file} --worker --master-host {host} --master-port {port} "
-        "--ledger NETWORK_FOLDER --organisation CA_FOLDER"
-    )
+    file = installed if scenario in (*USERS, TOWN) else quote(Path(scenario).name)
+    folders = "--ledger NETWORK_FOLDER --organisation CA_FOLDER"
+    if scenario in (TOWN, PORTAL):
+        folders = "--rehearsal FOLDER"
+    return f"locust -f {file} --worker --master-host {host} --master-port {port} {folders}"
 
 
-def _check_existing(setup: Setup, workers: int) -> None:
-    """Refuse the options that cannot apply to an existing ledger."""
-    if setup.scenario in ("town", "portal"):
-        fail(f"{setup.scenario}: needs servers of its own; leave out --network and --gateway")
-    if setup.validators > 1 or setup.small:
-        fail("--validators and --small: do not apply to an existing ledger; leave them out")
+def _announce(master: "Master | None", scenario: str) -> None:
+    """Check that Locust can listen for workers, if there are any, and say how to start them."""
+    from network.consortium.create import ANYWHERE
+
+    if master:
+        master.check_address()
+        host = "THIS_MACHINE" if master.host == ANYWHERE else master.host
+        tell(f"start each worker with: {worker_command(scenario, host, master.port)}")
+
+
+def _setup_in(rehearsal: "Rehearsal", setup: Setup, *, is_resized: bool) -> Setup:
+    """Return the setup of a run in a rehearsal, and refuse the options that the rehearsal has fixed."""
+    if setup.scenario not in ("town", "portal"):
+        fail("--rehearsal: is for the scenarios `town` and `portal`; load a staging ledger with --network")
+    if is_resized or setup.validators > 1:
+        fail("--homes, --at-home-percent and --validators: were fixed by `loadtest rehearse`; leave them out")
+    plan = rehearsal.load_plan()
+    return replace(setup, validators=plan.validators, hosts=len(plan.hosts))
+
+
+def _check_workers(setup: Setup, workers: int, *, is_elsewhere: bool) -> None:
+    if workers and not is_elsewhere:
+        fail("--expect-workers: needs --rehearsal, --network or --gateway")
     if setup.users < workers:
         fail(f"--users {setup.users}: each of the {workers} workers needs a user")
+
+
+def _check_existing(setup: Setup) -> None:
+    """Refuse the options that cannot apply to an existing ledger."""
+    if setup.scenario in ("town", "portal"):
+        fail(f"{setup.scenario}: needs a market; give a --rehearsal from `wattloom loadtest rehearse`")
+    if setup.validators > 1 or setup.small:
+        fail("--validators and --small: do not apply to an existing ledger; leave them out")
 
 
 def _choose_plugins(names: Sequence[str], *, has_new_ledger: bool) -> dict[str, int]:
@@ -517,16 +629,35 @@ def _traffic(homes: int, at_home_percent: float, views_a_day: float) -> Traffic:
 
 
 def _run_town(
-    setup: Setup, traffic: Traffic, *, seconds: int, max_p95_ms: float | None, out: Path
+    setup: Setup,
+    traffic: Traffic,
+    rehearsal: "Rehearsal | None",
+    master: "Master | None",
+    *,
+    seconds: int,
+    max_p95_ms: float | None,
+    out: Path,
 ) -> NoReturn:
+    """Run the scenario `town` in a rehearsal. Without one, `traffic` describes a new one on this machine."""
     from loadtest.runs.matrix import make_report
-    from loadtest.runs.town import check_traffic, run_town
+    from loadtest.runs.town import run_town
+    from loadtest.testbed.installation import example_installation
+    from loadtest.testbed.stage import local_rehearsal
 
-    check_traffic(traffic)
+    example = example_installation(traffic, setup.validators)
     _prepare(out, None)
+    _announce(master, setup.scenario)
     began_s = time.time()
-    with _reporting_breaks(str(setup), out), show_progress() as shown:
-        found = run_town(setup, traffic, seconds=seconds, tell=shown.begin)
+    with _reporting_breaks(str(setup), out), show_progress() as shown, ExitStack() as stack:
+        rehearsal = rehearsal or stack.enter_context(local_rehearsal(example, shown.begin))
+        found = run_town(
+            setup,
+            rehearsal,
+            views_a_day=traffic.views_a_day,
+            seconds=seconds,
+            tell=shown.begin,
+            master=master,
+        )
     show_table(*tables.town_requests(found))
     show_table(*tables.town_servers(found))
     if found.doubts:
@@ -580,6 +711,8 @@ def _finish(report: Report, earlier: Report | None, tolerance: int, out: Path) -
     if (derived := tables.validator_cpu(report.runs)).rows:
         typer.echo(f"{tables.VALIDATOR_CPU}:")
         show_table(*derived)
+    for town in report.towns:
+        tell(tables.town_verdict(town, find_limits(town.traffic, *sizing.costs_of_town(town))))
     for run in report.runs:
         if run.doubts:
             warn(f"{run.setup}: {'; '.join(run.doubts)}")

@@ -17,6 +17,7 @@ from prometheus_client.registry import Collector
 from wattloom.errors import WattloomError
 from wattloom.health import Check, State, worst
 from wattloom.ports import LOOPBACK
+from wattloom.process_metrics import ProcessMetrics
 
 HEALTHZ: Final = "/healthz"
 
@@ -100,8 +101,9 @@ def serving_metrics(
         server = make_server(LOOPBACK, port, answer, _Server, _Quiet)
     except OSError as error:
         raise ServerNotStarted(f"cannot serve metrics on {LOOPBACK}:{port}: {error.strerror}") from error
-    collector = CheckMetrics(checks, organisation)
-    registry.register(collector)
+    collectors = (CheckMetrics(checks, organisation), ProcessMetrics())
+    for collector in collectors:
+        registry.register(collector)
     thread = threading.Thread(target=server.serve_forever, name="metrics", daemon=True)
     thread.start()
     try:
@@ -110,4 +112,5 @@ def serving_metrics(
         server.shutdown()
         server.server_close()
         thread.join()
-        registry.unregister(collector)
+        for collector in collectors:
+            registry.unregister(collector)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.tally import Counts
@@ -59,11 +60,12 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         shares: list[int] = []
         for users in users_of_workers:
             shares.append(min(users, self.users - sum(shares)))
-        parts = [Load(users=users, seconds=self.seconds, grace_s=self.grace_s) for users in shares]
+        parts = [replace(self, users=users, due_s=None, script=()) for users in shares]
         if self.due_s is not None:
             active = [place for place, users in enumerate(shares) if users]
             for turn, place in enumerate(active):
-                parts[place] = msgspec.structs.replace(parts[place], due_s=self.due_s[turn :: len(active)])
+                own = slice(turn, None, len(active))
+                parts[place] = replace(parts[place], due_s=self.due_s[own], script=self.script[own])
         return parts
 
 
@@ -102,14 +104,6 @@ class Master(NamedTuple):
             f"--master-bind-host={self.host}",
             f"--master-bind-port={self.port}",
         ]
-
-
-class Residents(msgspec.Struct, frozen=True, kw_only=True):
-    """What Locust needs to simulate a town: the portal URL, and the homes' agent key files and cookies."""
-
-    portal: str
-    agent_keys: dict[str, str]
-    cookies: list[str]
 
 
 class Generator:

@@ -43,7 +43,8 @@ class Workers:
         """Send each worker its part of a load, and add up the answers."""
         self._users = self._users or dict.fromkeys(worker_ids(self._master), 0)
         self._played.clear()
-        tally.clear()
+        if not load.goes_on:
+            tally.clear()
         for worker, part in zip(self._users, load.divide(list(self._users.values())), strict=True):
             self._master.send_message(PLAY, msgspec.to_builtins(part), worker)
         while not self._failure() and len(self._played) < len(self._users):

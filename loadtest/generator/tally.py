@@ -115,6 +115,7 @@ class Tally:
             "times": {name: times.encode() for name, times in self._times.items()},
             "refusals": dict(self.refusals),
             "failures": dict(self._failures),
+            "received": dict(self.received),
             "totals": {name: getattr(self, name) for name in TOTALS},
         }
         self.clear()
@@ -126,6 +127,7 @@ class Tally:
             self._times[name].decode_and_add(times)
         self.refusals.update(part["refusals"])
         self._failures.update(part["failures"])
+        self.received.update(part["received"])
         for name in TOTALS:
             setattr(self, name, getattr(self, name) + part["totals"][name])
 

@@ -14,7 +14,7 @@ from wattloom import DAY_S
 REPORT_S, NEWS_S, TICK_S, SLOT_S = 15, 600, 20, 900
 """The polling intervals of `wattloom home run`, s. All agents notice a new slot within one tick."""
 
-AT_HOME_PERCENT, VIEWS_A_DAY = 10, 5
+TOWN_HOMES, AT_HOME_PERCENT, VIEWS_A_DAY = 100, 10, 5
 PEAK_HOUR_SHARE: Final = 0.2
 """The share of a day's page views that falls in the busiest hour."""
 
@@ -29,7 +29,7 @@ class Activity(StrEnum):
     SLOT = "slot"
     """An agent asks the ledger for trades, prices, limits and events, to plan a new slot."""
     VIEW = "view"
-    """A person reads a page of the portal."""
+    """A person visits the portal: mostly to read a page, sometimes to sign in, order or search."""
     ANSWER = "answer"
     """An agent at home, or the service, answers a round of the session."""
     LOOK = "look"
@@ -39,6 +39,9 @@ class Activity(StrEnum):
     BLOCK = "block"
     """The ledger makes a block."""
 
+
+AT_PORTAL: Final = (Activity.REPORT, Activity.NEWS, Activity.VIEW)
+"""The activities that Locust's users perform."""
 
 Rates = Mapping[Activity, float]
 """The rate of each activity, per second."""

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from loadtest.generator.tally import Counts
+from loadtest.generator.traffic import AT_PORTAL
 from loadtest.report.records import KEPT_UP, MEDIAN_MS, SERVERS, Check, Kind, Run, Step, TownRun
 
 AGAINST = "against the earlier run"
@@ -68,18 +69,27 @@ def check_targets(run: Run, *, min_rate: float | None = None, max_p95_ms: float 
 
 
 def check_town_targets(run: TownRun, *, max_p95_ms: float | None = None) -> list[Check]:
-    """Check that a town run had no failures, that all its agents planned, and that latency was in bounds."""
+    """Check that a town's load was served, its outcomes are right, and its latency is in bounds."""
     detail = f"{run.planned} of {run.traffic.invited} agents at home have planned, in {run.rounds} rounds"
     found = [
         _check_requests(str(run), run.steps),
         Check(name="the session", holds=run.planned == run.traffic.invited, detail=detail),
+        *run.outcomes,
+        _check_arrival(run),
     ]
     if max_p95_ms is not None:
-        requests = [each for step in (run.session, run.busiest) for each in step.counts.requests.items()]
+        requests = [each for step in run.peaks for each in step.counts.requests.items()]
         p95_ms, name = max(((times.p95_ms, name) for name, times in requests), default=(math.inf, "nothing"))
         detail = f"{p95_ms:,.1f} ms for {name}, wanted {max_p95_ms:g}"
         found.append(Check(name="--max-p95-ms", holds=p95_ms <= max_p95_ms, detail=detail))
     return found
+
+
+def _check_arrival(run: TownRun) -> Check:
+    planned = sum(step.done.get(activity, 0) for step in run.steps for activity in AT_PORTAL)
+    served = sum(step.counts.served for step in run.steps)
+    detail = f"the portal has served {served} of {planned} planned actions"
+    return Check(name="the load", holds=served >= KEPT_UP * planned, detail=detail)
 
 
 def _check_requests(name: str, steps: Sequence[Step]) -> Check:

@@ -41,9 +41,9 @@ def write_report(report: Report, page: Path) -> None:
             models.append((costs, sizes, sizing.check_model(run, costs)))
     towns = []
     for town in report.towns:
-        costs = sizing.costs_of([replace(report, runs=[], towns=[town])])
-        needs = [size_town(replace(town.traffic, homes=n), costs.town, costs.hosted) for n in sizing.HOMES]
-        towns.append((town, needs, find_limits(town.traffic, costs.town, costs.hosted)))
+        costs, hosted = sizing.costs_of_town(town)
+        needs = [size_town(replace(town.traffic, homes=n), costs, hosted) for n in sizing.HOMES]
+        towns.append((town, needs, find_limits(town.traffic, costs, hosted)))
     transfers = tables.paper_runs(report.runs)
     text = render_page(
         TEMPLATE,

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta, Struct, field
+from msgspec.structs import replace
 
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.tally import Counts
@@ -81,6 +82,13 @@ class Usage(Struct, frozen=True, kw_only=True):
         """Return `cpu_s` as a share of one core over the measured interval."""
         return self.cpu_s(*kinds) / self.seconds
 
+    def with_workers(self, workers: Sequence[ProcessUsage]) -> "Usage":
+        """Return this usage with Locust's workers in the place of their master, if there are any."""
+        if not workers:
+            return self
+        others = [each for each in self.processes if each.kind is not Kind.GENERATOR]
+        return replace(self, processes=[*others, *workers])
+
     def memory_mb(self) -> float:
         """Return the average resident memory of a node, MB."""
         return sum(each.memory_mb / self._count(each.kind) for each in self._of(()))
@@ -142,6 +150,7 @@ class Setup(Struct, frozen=True, kw_only=True):
     own_calls : users make a gRPC call for each transaction, and open no stream
     chain_id : of an existing ledger, whose CPU, memory, disks and peers' traffic were not measured
     workers : the number of Locust workers; 0 if a single process ran all users
+    hosts : the number of a rehearsal's machines; 0 if its servers ran on the machine of the test
     """
 
     scenario: str
@@ -151,6 +160,7 @@ class Setup(Struct, frozen=True, kw_only=True):
     own_calls: bool = False
     chain_id: str = ""
     workers: int = 0
+    hosts: int = 0
 
     @property
     def ledger(self) -> str:
@@ -249,7 +259,7 @@ class Run(Struct, frozen=True, kw_only=True):
         }
         if self.setup.chain_id:
             found["other clients used the ledger too, and its bytes include theirs"] = self.idle.transactions
-        else:
+        elif not self.setup.hosts:
             found |= _doubts_of_machine(self.steps)
         found |= _doubts_of_refusals(self.steps)
         if self.asked:
@@ -273,6 +283,14 @@ class TownStep(Step, frozen=True, kw_only=True):
         return {**self.done, Activity.BLOCK: self.usage.blocks}
 
 
+class Check(Struct, frozen=True, kw_only=True):
+    """A target, and whether it was met."""
+
+    name: str
+    holds: bool
+    detail: str
+
+
 class TownRun(Struct, frozen=True, kw_only=True):
     """One town on one ledger.
 
@@ -282,6 +300,8 @@ class TownRun(Struct, frozen=True, kw_only=True):
     rounds : of the session, with joining
     session, busiest : the session, and the start of a slot, each amid reports and visitors
     alone : each activity by itself
+    gate, bills : an order book's gate, and the morning's bills; None in the reports of earlier releases
+    outcomes : whether the book and the bills are right
     """
 
     setup: Setup
@@ -292,6 +312,10 @@ class TownRun(Struct, frozen=True, kw_only=True):
     busiest: TownStep
     idle: TownStep
     alone: dict[Activity, TownStep]
+    gate: TownStep | None = None
+    bills: TownStep | None = None
+    outcomes: list[Check] = field(default_factory=list)
+    kind: str = "sharing"
 
     def __post_init__(self) -> None:
         if missing := {*self.traffic.busiest(), Activity.BLOCK} - self.alone.keys():
@@ -300,13 +324,19 @@ class TownRun(Struct, frozen=True, kw_only=True):
     @property
     def steps(self) -> list[TownStep]:
         """All steps."""
-        return [self.session, self.busiest, self.idle, *self.alone.values()]
+        return [*self.peaks, self.idle, *self.alone.values()]
+
+    @property
+    def peaks(self) -> list[TownStep]:
+        """The steps with the busiest moments of a day."""
+        return [step for step in (self.session, self.busiest, self.gate, self.bills) if step is not None]
 
     @property
     def doubts(self) -> list[str]:
         """Reasons to read the figures with care."""
-        found = _doubts_of_machine(self.steps) | _doubts_of_refusals(self.steps)
-        for step in (self.session, self.busiest):
+        found = {} if self.setup.hosts else _doubts_of_machine(self.steps)
+        found |= _doubts_of_refusals(self.steps)
+        for step in self.peaks:
             found[f"{step.name}: {step.generator_limit}"] = step.generator_limit
         cores = self.session.usage.cores(Kind.AGENTS)
         found[f"the agents share one process, which took {cores:.0%} of a core and slowed the session"] = (
@@ -333,14 +363,6 @@ def _doubts_of_machine(steps: Sequence[Step]) -> dict[str, object]:
 def _doubts_of_refusals(steps: Sequence[Step]) -> dict[str, object]:
     refused = sum(sum(step.counts.refusals.values()) for step in steps)
     return {f"the rules refused {refused} requests, which count for no rate or time": refused}
-
-
-class Check(Struct, frozen=True, kw_only=True):
-    """A target, and whether it was met."""
-
-    name: str
-    holds: bool
-    detail: str
 
 
 class Report(Struct, frozen=True, kw_only=True):

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from chaincode.auction.batch_records import MAX_ORDERS_OF_ROW
 from chaincode.auction.records import MAX_ORDERS
 from loadtest.generator.arrivals import LoadError
-from loadtest.report.records import Report, Run, Usage
+from loadtest.report.records import Report, Run, TownRun, Usage
 from loadtest.report.town_sizing import DEVICES_PERCENT, BookCosts, HostedCosts, TownCosts, fit_town
 from loadtest.testbed.community import SLOT_S
 from network.engine import HEARTBEAT_S
@@ -140,6 +140,11 @@ class Prediction(Struct, frozen=True, kw_only=True):
 def our_costs() -> Costs:
     """Return the costs that the project has measured."""
     return msgspec.json.decode(OUR_COSTS.read_bytes(), type=Costs)
+
+
+def costs_of_town(run: TownRun) -> tuple[TownCosts, HostedCosts]:
+    """Return the costs that a run has measured, and those of a hosted home's day in its kind of market."""
+    return fit_town([run]), our_costs().hosted_in(run.kind)
 
 
 def costs_of(reports: Sequence[Report]) -> Costs:

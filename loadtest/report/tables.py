@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import astuple
 
+from loadtest.generator.traffic import Activity
 from loadtest.report.records import MEDIAN_MS, Kind, Run, TownRun
 from loadtest.report.sizing import Prediction, Size
 from loadtest.report.town_sizing import Deviation, Server, TownSize
@@ -169,9 +170,9 @@ def predictions(found: Sequence[Prediction]) -> Table:
 
 
 def town_requests(run: TownRun) -> Table:
-    """Return a row for each kind of request in a town's session and new slot."""
+    """Return a row for each kind of request in a town's peaks, and in its visits to the portal."""
     rows: list[dict[str, Cell]] = []
-    for step in (run.session, run.busiest):
+    for step in (*run.peaks, run.alone[Activity.VIEW]):
         counts = step.counts
         reasons = [*counts.failures.items(), *counts.refusals.items()]
         failed = Counter[str]()
@@ -201,9 +202,9 @@ def _code(reason: str) -> str:
 
 
 def town_servers(run: TownRun) -> Table:
-    """Return a row for each server in a town's session, new slot and idle time."""
+    """Return a row for each server in a town's peaks and idle time."""
     rows: list[dict[str, Cell]] = []
-    for step in (run.session, run.busiest, run.idle):
+    for step in (*run.peaks, run.idle):
         usage, received = step.usage, step.counts.received
         by_portal = sum(size for name, size in received.items() if name.startswith("/"))
         answered = {Server.PORTAL: by_portal, Server.VALIDATOR: sum(received.values()) - by_portal}
@@ -221,6 +222,26 @@ def town_servers(run: TownRun) -> Table:
             for server in Server
         ]
     return _table(rows)
+
+
+def town_verdict(run: TownRun, found: Mapping[str, int]) -> str:
+    """Say for how many homes the servers suffice under the limits in `found`, and what was busiest."""
+    limit, homes = next(iter(found.items()))
+    cores, server, name = max(
+        (server.used(step.usage, "cpu_s") / step.usage.seconds, server, step.name)
+        for step in run.peaks
+        for server in Server
+    )
+    verdict = (
+        f"These servers suffice for about {homes:,} homes; the limit is {limit}. With {run.traffic.homes:,} "
+        f"homes, the busiest was the {server}, which used {cores:.2f} cores in the step '{name}'."
+    )
+    if slowed := next((step for step in run.peaks if step.generator_limit), None):
+        verdict += (
+            f" In the step '{slowed.name}' the load generator was a limit ({slowed.generator_limit}), so "
+            "latencies may be too high; add --users or workers."
+        )
+    return verdict
 
 
 def town_sizes(found: Sequence[TownSize]) -> Table:

@@ -7,17 +7,20 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
-
-from msgspec.structs import replace
+from types import NoneType
 
 from loadtest.generator.arrivals import GRACE_S, Arrivals, LoadError
 from loadtest.generator.process import Generator, Load, Master, RunFailed, running_locust
+from loadtest.generator.traffic import TOWN_HOMES, Traffic
 from loadtest.report.records import MEDIAN_MS, Kind, RateAtMedian, Run, Setup, Step, Usage, median_round
 from loadtest.report.validator_cpu import derive_validator_cpu
 from loadtest.runs.quarter_hour import trade_quarter_hour
+from loadtest.testbed.installation import example_installation
 from loadtest.testbed.quota import within_quota
+from loadtest.testbed.rehearsal import Rehearsal
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import with_verification_us
+from loadtest.testbed.stage import Stage, local_rehearsal, running_stage
 from loadtest.testbed.staging import Staging, Target
 from loadtest.testbed.usage import UsageMeter
 from network.consortium.create import NO_PLUGINS
@@ -36,6 +39,9 @@ USERS = {
 
 TOWN = "town"
 """The scenario of `loadtest.runs.town`, whose rates follow from its homes."""
+
+PORTAL = "portal"
+"""Like `TOWN`, it loads a market, and so runs in a rehearsal."""
 
 CROWDED = 10
 """The number of validators above which one machine is so slow that a quarter of the users suffices."""
@@ -70,9 +76,9 @@ def setup_of(
         raise LoadError(
             f"--validators {validators}: choose 1 for a solo ledger, or {SAFE_VALIDATORS} or more"
         )
-    if scenario == "portal" and (validators > 1 or small):
-        raise LoadError("portal: pages read a database and no validator; leave out --validators and --small")
-    if own_calls and scenario in ("portal", TOWN):
+    if scenario == PORTAL and (validators > 1 or small):
+        raise LoadError("portal: its own servers have a solo ledger; leave out --validators and --small")
+    if own_calls and scenario in (PORTAL, TOWN):
         raise LoadError(f"--own-calls: does not apply to `{scenario}`; leave it out")
     usual = USERS.get(scenario, 64) // (4 if validators > CROWDED and scenario != TOWN else 1)
     return Setup(
@@ -82,7 +88,11 @@ def setup_of(
 
 def locustfile_of(scenario: str) -> Path:
     """Return the Locust file of one of our scenarios, or else the file that `scenario` names."""
-    return Path(__file__).parents[1] / "users" / f"{scenario}.py" if scenario in USERS else Path(scenario)
+    return (
+        Path(__file__).parents[1] / "users" / f"{scenario}.py"
+        if scenario in (*USERS, TOWN)
+        else Path(scenario)
+    )
 
 
 def run_scenario(
@@ -92,7 +102,7 @@ def run_scenario(
     seconds: float,
     per_s: float | None,
     tell: Tell,
-    target: Target | None = None,
+    target: Target | Rehearsal | None = None,
     master: Master | None = None,
     plugins: Mapping[str, int] = NO_PLUGINS,
 ) -> Run:
@@ -106,7 +116,11 @@ def run_scenario(
     """
     with ExitStack() as stack:
         servers: Servers | Staging
-        if target:
+        if setup.scenario == PORTAL:
+            servers = stack.enter_context(
+                _billed_town(target if isinstance(target, Rehearsal) else None, tell)
+            )
+        elif isinstance(target, Target):
             servers = stack.enter_context(target.connect())
         else:
             tell("servers start")
@@ -261,9 +275,7 @@ class Steps:
         until_s = time.perf_counter() + load.seconds
         counts, unit_us = with_verification_us(lambda: self.generator.play(load))
         time.sleep(max(0.0, until_s - time.perf_counter()))  # the last arrival may come well before the end
-        usage = meter.read()
-        if self.generator.workers:
-            usage = replace(usage, processes=list(self.generator.workers))
+        usage = meter.read().with_workers(self.generator.workers)
         return Step(
             name=name,
             due_per_s=None if load.due_s is None else round(len(load.due_s) / load.seconds, 2),
@@ -276,15 +288,24 @@ class Steps:
 @contextmanager
 def _started(setup: Setup, plugins: Mapping[str, int]) -> Iterator[Servers]:
     with Servers(plugins) as servers:
-        if setup.scenario == "portal":
-            servers.start_portal()
-        else:
-            servers.start_ledger(
-                setup.validators, speed=READINGS_SPEED if setup.scenario == "readings" else 1
-            )
+        servers.start_ledger(setup.validators, speed=READINGS_SPEED if setup.scenario == "readings" else 1)
         if setup.scenario == "holds":
             servers.start_hold_nodes()
         yield servers
+
+
+@contextmanager
+def _billed_town(rehearsal: Rehearsal | None, tell: Tell) -> Iterator[Stage]:
+    """Start a rehearsal's servers, or those of a new town, and let its service bill a day."""
+    with ExitStack() as stack:
+        if rehearsal is None:
+            example = example_installation(Traffic(homes=TOWN_HOMES), validators=1)
+            rehearsal = stack.enter_context(local_rehearsal(example, tell))
+        stage = stack.enter_context(running_stage(rehearsal, tell, has_session=False))
+        tell("the service registers the homes, and bills a day")
+        stage.ask_market("start_service", NoneType)
+        stage.bill_yesterday()
+        yield stage
 
 
 def _validator_pids(servers: Servers) -> list[list[int]]:

@@ -13,8 +13,8 @@ from chaincode.api import NotFound
 from chaincode.api.records import encode
 from loadtest.generator.tally import Tally
 from loadtest.testbed.community import TIMEOUT_S
-from loadtest.testbed.servers import CHAIN_ID, Servers
-from loadtest.testbed.town import SLOTS, House, NoonTown
+from loadtest.testbed.stage import Stage
+from loadtest.testbed.town import SLOTS, House
 from market.agents.grid.services import OwnServices
 from market.agents.home_problem import build_home_problem
 from market.agents.ledger import OwnLedger, exchange_over
@@ -39,12 +39,12 @@ class MeasuredClient(AsyncClient):
     After an answer agents take turns, so that other answers are timed before the next agent computes.
     """
 
-    def __init__(self, servers: Servers, identity: Signer, tally: Tally, turn: asyncio.Lock) -> None:
+    def __init__(self, stage: Stage, identity: Signer, tally: Tally, turn: asyncio.Lock) -> None:
         super().__init__(
-            servers.addresses,
-            ca_certificate=servers.ca_pem,
+            stage.plan.gateways,
+            ca_certificate=stage.roots,
             identity=identity,
-            chain_id=CHAIN_ID,
+            chain_id=stage.plan.chain_id,
             patience_s=TIMEOUT_S,
         )
         self._tally = tally
@@ -98,13 +98,11 @@ class MeasuredClient(AsyncClient):
 class HomeAgent:
     """A home agent with its own connection. It also serves as the `Memory` of its `Participant`."""
 
-    def __init__(
-        self, servers: Servers, made: NoonTown, house: House, tally: Tally, turn: asyncio.Lock
-    ) -> None:
-        town, self._home, self._tally = made.town, house.household, tally
+    def __init__(self, stage: Stage, house: House, tally: Tally, turn: asyncio.Lock) -> None:
+        town, self._home, self._tally = stage.made.town, house.household, tally
         self._party_id = town.party(self._home.home)
-        self._slots = made.tomorrow
-        self.client = MeasuredClient(servers, town.agent(self._home.home), tally, turn)
+        self._slots = stage.made.tomorrow
+        self.client = MeasuredClient(stage, town.agent(self._home.home), tally, turn)
         self._ledger = OwnLedger(
             town.settings.calendar, town.tariff(), self.client, self._party_id, lambda _: None
         )
@@ -131,7 +129,7 @@ class HomeAgent:
     async def take_part(self) -> DayPlan | None:
         """Take part in tomorrow's session until it has ended; return None after a failure."""
         plan, self.client.takes_turns = None, True
-        with self._counting_failures("session"):
+        with counting_failures(self._tally, "session"):
             session_id = await await_session(self.client, self._party_id, self._slots.start)
             plan = await Participant(self.client, self._party_id, self).run(session_id, self._solver)
         self.client.takes_turns = False
@@ -139,26 +137,28 @@ class HomeAgent:
 
     async def await_next_session(self) -> None:
         """Keep a stream of events open, as an agent does each morning."""
-        with self._counting_failures("waiting for a session"):
+        with counting_failures(self._tally, "waiting for a session"):
             await await_session(self.client, self._party_id, self._slots.stop)
 
     async def begin_slot(self, due_s: float) -> None:
         """Run the queries for a plan that starts at noon tomorrow; a new town has no market today."""
         noon_s = self._slots[SLOTS // 2]
-        with self._counting_failures(NEW_SLOT):
+        with counting_failures(self._tally, NEW_SLOT):
             await exchange_over(self._ledger, [self._home], range(noon_s, noon_s + DAY_S, self._slots.step))
             await self._services.invitations([self._home], noon_s)
             self._tally.record(NEW_SLOT, time.perf_counter() - due_s)
 
     async def ask_time(self) -> None:
         """Ask for the ledger's time."""
-        with self._counting_failures("describe"):
+        with counting_failures(self._tally, "describe"):
             await self.client.describe()
 
-    @contextmanager
-    def _counting_failures(self, name: str) -> Iterator[None]:
-        try:
-            yield
-        except ClientError as error:
-            self._tally.fail(f"{name}: {type(error).__name__}: {error}")
-            self._tally.unfinished += isinstance(error, CommitUnknown | NotAnswered)
+
+@contextmanager
+def counting_failures(tally: Tally, name: str) -> Iterator[None]:
+    """Count a failed call of the ledger, and go on."""
+    try:
+        yield
+    except ClientError as error:
+        tally.fail(f"{name}: {type(error).__name__}: {error}")
+        tally.unfinished += isinstance(error, CommitUnknown | NotAnswered)

@@ -49,6 +49,7 @@ class Servers:
     Parameters
     ----------
     plugins : the versions of the installed plug-ins with which the ledger begins, by name
+    within : where the scratch folder is made; by default among the system's temporary files
 
     Attributes
     ----------
@@ -57,10 +58,11 @@ class Servers:
     locust_options : tell Locust's users where the servers are
     """
 
-    def __init__(self, plugins: Mapping[str, int] = NO_PLUGINS) -> None:
+    def __init__(self, plugins: Mapping[str, int] = NO_PLUGINS, *, within: Path | None = None) -> None:
         self._plugins = plugins
         self._stack = ExitStack()
-        self.path = Path(self._stack.enter_context(tempfile.TemporaryDirectory(prefix="wattloom-load-")))
+        scratch = tempfile.TemporaryDirectory(prefix="wattloom-load-", dir=within)
+        self.path = Path(self._stack.enter_context(scratch))
         self.ledger_path = self.path / "ledger"
         self.processes: dict[tuple[str, Kind], psutil.Process] = {}
         self.nodes: Sequence[NodeFolder] = ()
@@ -114,22 +116,16 @@ class Servers:
             opened = clerk.submit("escrow:open_term", None, Term)
             next(clerk.events(opened.height, contract="escrow", name="series_opened"))
 
-    def start_portal(self) -> None:
-        """Start the demo market and its portal, in real time and with its own ledger."""
-        address = free_address()
-        town = self.path / "town"
-        self.start(
-            "town",
-            Kind.PORTAL,
-            "market",
-            "demo",
-            f"--address={address}",
-            f"--to={town}",
-            "--speed=1",
-            "--past-days=1",
-        )
-        self.wait_for("town", Kind.PORTAL, "sign in as")
-        self.locust_options.append(f"--portal=http://{address}")
+    def start_nodes(self, nodes: Sequence[NodeFolder]) -> None:
+        """Start nodes of the network in `ledger_path`."""
+        self.nodes = nodes
+        self._stack.callback(processes.stop, nodes)
+        processes.start(nodes, ready_s=START_S)
+        for node in nodes:
+            running = processes.process_of(node)
+            assert running is not None
+            self.processes[node.name, Kind.APPLICATION] = application = psutil.Process(running.pid)
+            self.processes[node.name, Kind.ENGINE] = application.children()[0]
 
     def start(self, name: str, kind: Kind, *arguments: str) -> None:
         """Start a `wattloom` command as a server."""
@@ -205,15 +201,8 @@ class Servers:
             plugins=self._plugins,
         )
         self.authorities = {name: Authority.load(folder.organisation_path(name)) for name in ORGANISATIONS}
-        self.nodes = folder.nodes()
-        self.addresses = [node.settings().gateway_address for node in self.nodes]
-        self._stack.callback(processes.stop, self.nodes)
-        processes.start(self.nodes, ready_s=START_S)
-        for node in self.nodes:
-            running = processes.process_of(node)
-            assert running is not None
-            self.processes[node.name, Kind.APPLICATION] = application = psutil.Process(running.pid)
-            self.processes[node.name, Kind.ENGINE] = application.children()[0]
+        self.addresses = [node.settings().gateway_address for node in folder.nodes()]
+        self.start_nodes(folder.nodes())
 
     def _make_hold_node(self, organisation: str) -> Path:
         folder, member = self.path / organisation, self.path / f"{organisation}-member"

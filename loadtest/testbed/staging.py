@@ -15,6 +15,7 @@ from identity.credentials import load_roots
 from identity.digests import LOAD_TEST_MARK, is_for_load_tests
 from identity.passphrases import read_passphrase
 from loadtest.generator.arrivals import LoadError
+from loadtest.report.records import ProcessUsage
 from network.client import Client, ClientError, Refused
 from network.consortium.gateways import gateway_addresses
 from network.consortium.layout import NetworkFolder
@@ -30,6 +31,14 @@ class Staging:
     path: Path
     gateways: Sequence[Client]
     locust_options: Sequence[str]
+
+    def read_processes(self) -> list[ProcessUsage]:
+        """Return what the servers have used since their start. Gateways do not tell that."""
+        return []
+
+    def read_bytes(self) -> tuple[int, int]:
+        """Return what one validator has sent to its peers, and what it keeps for good, if that is known."""
+        return 0, 0
 
 
 @dataclass(frozen=True, kw_only=True)

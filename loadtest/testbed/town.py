@@ -1,45 +1,44 @@
-"""A generated town on a test ledger, with the real service and portal."""
+"""The generated homes of a rehearsal, and the evening on which each run finds them."""
 
-import time
-from collections.abc import Sequence
-from contextlib import closing
+import shutil
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from datetime import date, timedelta
-from random import Random
-from typing import Final
+from pathlib import Path
+from typing import Any, Final
 
-import msgspec
 import numpy as np
-from flask import Flask
-from flask.sessions import SecureCookieSessionInterface
-from msgspec.structs import replace
-from sqlalchemy import delete, insert
+import tomlkit
+import yaml
 
-from loadtest.generator.process import Residents
-from loadtest.generator.traffic import SLOT_S, Traffic
-from loadtest.report.records import Kind
-from loadtest.testbed.servers import CHAIN_ID, HOMES_OF, Servers
+from loadtest.generator.traffic import SLOT_S
+from loadtest.testbed.rehearsal import Rehearsal
 from market.agents.forecast.forecasts import LOAD_DAYS
 from market.homes.checks import FloatArray
-from market.households.consent import WITH_BALANCE
 from market.households.household import Household
 from market.households.readings import Reading, Source
-from market.portal.database import MIGRATIONS, accounts
-from market.simulation.replay.town import BATTERY, EXAMPLE_TARIFF, assume_tariff
+from market.local_time import local_time, time_zone
+from market.simulation.replay.town import BATTERY, assume_tariff
 from market.simulation.sample_homes.synthetic import LOAD_KWH, SUN_KWH
-from market.storage.agenda import Duty, events_of
-from market.storage.folder import Town
-from market.storage.membership import Membership
+from market.storage.agenda import AHEAD, events_of, moment_s
+from market.storage.folder import SETTINGS, Town
 from market.storage.own_prices import UTILITY_EXAMPLE_CENTS
-from market.storage.settings import TEMPLATE
-from market.tariffs.unit_slips import listed_cents
+from market.tariffs.charges import CENT_PER_KWH
+from market.tariffs.price_download import write_prices
+from market.tariffs.spot import quarters_of
 from market.units import to_wh
 from wattloom import DAY_S
-from wattloom.databases import Database
-from wattloom.ports import free_address
+from wattloom.yaml_form import parse_yaml
 
 SLOTS: Final = DAY_S // SLOT_S
-NOON_S: Final = DAY_S // 2
+EVENING: Final = "22:30"
+EVENING_SLOT: Final = 90
+"""The local time at which a run begins, and its slot.
+
+A new market's first open day is tomorrow, and the portal takes orders only for the next two hours.
+"""
+
+SPOT_PRICES: Final = "spot-prices.csv"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,13 +51,17 @@ class House:
 
 
 @dataclass(frozen=True, slots=True)
-class NoonTown:
-    """A test town whose local time is noon; `at_home` lists the houses that run their own agent."""
+class EveningTown:
+    """A copy of a rehearsal's market, in whose time zone it is `EVENING`."""
 
     town: Town
     today: date
-    names: list[str]
-    at_home: list[House]
+    houses: list[House]
+
+    @property
+    def yesterday(self) -> date:
+        """The day that the morning's duty bills."""
+        return self.today - timedelta(days=1)
 
     @property
     def tomorrow(self) -> range:
@@ -66,81 +69,75 @@ class NoonTown:
         return self.town.settings.slots_of(self.today + timedelta(days=1))
 
 
-def make_town(servers: Servers, traffic: Traffic) -> NoonTown:
-    """Make a town on a running ledger; its service plans a slot and opens the session as soon as it starts.
+def copy_town(rehearsal: Rehearsal, to: Path, *, homes: int, now_s: int, has_session: bool) -> EveningTown:
+    """Copy a rehearsal's market, and move it to the time zone in which it is evening at `now_s`.
 
-    Servers go by the machine's clock, since the live balance takes no other. So the town lies in the time
-    zone in which it is noon.
+    Servers go by the machine's clock, since the live balance takes no other.
     """
-    now_s = int(time.time())
-    offset_min = (NOON_S - now_s % DAY_S + now_s % SLOT_S) // 60
+    offset_min = (EVENING_SLOT - now_s % DAY_S // SLOT_S + SLOTS // 2) % SLOTS * 15 - 12 * 60
     zone = f"{'-' if offset_min < 0 else '+'}{abs(offset_min) // 60:02d}:{abs(offset_min) % 60:02d}"
-    place = Membership(servers.authorities[HOMES_OF], CHAIN_ID, servers.addresses, servers.ca_pem)
-    settings = TEMPLATE.substitute(
-        organisation=HOMES_OF,
-        chain_id=CHAIN_ID,
-        time_zone=zone,
-        tariff="tariff.yaml",
-        slot_minutes=SLOT_S // 60,
-        address=servers.addresses[0],
-        network=place.parameters(),
-    )
-    town = Town.create(servers.path / "town", settings, now_s=now_s, membership=place)
-    today = town.settings.calendar.day(now_s)
-    assume_tariff(str(EXAMPLE_TARIFF), town.path / "tariff.yaml", today - timedelta(days=LOAD_DAYS), zone)
-    with (town.path / "tariff.yaml").open("a") as tariff:  # the service opens no day at an example's prices
-        tariff.write(f"confirmed_cents: [{listed_cents(sorted(UTILITY_EXAMPLE_CENTS))}]\n")
-    houses = _houses(traffic.homes)
-    at_home, hosted = houses[: traffic.agents], houses[traffic.agents :]
-    town.add_homes([each.household for each in houses], now_s=now_s)
-    with town.records() as records:
-        records.put_households(_moved_home(town, each.household) for each in at_home)
-        for number in range(LOAD_DAYS + 1):
-            slots = slice(number * SLOTS, number * SLOTS + (SLOTS // 2 if number == LOAD_DAYS else SLOTS))
-            midnight = town.settings.slots_of(today - timedelta(days=LOAD_DAYS - number)).start
-            readings = {each.household.home: _reading(each, slots) for each in hosted}
-            records.put_readings(midnight, readings, source=Source.LIVE)
-        events = events_of(town.settings, today)
-        noon_s = next(each.at_s for each in events if each.duty is Duty.SESSION)
-        records.note(max(each for each in events if each.at_s < noon_s), "done")
-    return NoonTown(town, today, [each.household.home for each in houses], at_home)
+    today = local_time(now_s, time_zone(zone)).date()
+    day = {"session": EVENING if has_session else "12:00", "bill_closed_days_from": today - timedelta(days=1)}
+    shutil.copytree(rehearsal.market_path, to)
+    settings = (to / SETTINGS).read_text(encoding="utf-8")
+    (to / SETTINGS).write_text(edit_settings(settings, time_zone=zone, day=day), encoding="utf-8")
+    copy_tariff(str(rehearsal.market_path / "tariff.yaml"), to / "tariff.yaml", today, zone)
+    return EveningTown(Town(to), today, generate_houses(homes))
 
 
-def start_portal(servers: Servers, made: NoonTown) -> None:
-    """Start the town's portal, and write its address and the homes' credentials for Locust."""
-    town = made.town
-    address = free_address()
-    servers.start(HOMES_OF, Kind.PORTAL, "market", "portal", str(town.path), f"--address={address}")
-    servers.wait_for(HOMES_OF, Kind.PORTAL, "the portal of")
-    cookies = sign_in_all(town, made.names)
-    Random(0).shuffle(cookies)
-    names = (each.household.home for each in made.at_home)
-    keys = {name: str(town.keys / name / "agent.key") for name in names}
-    file = servers.path / "residents.json"
-    file.write_bytes(
-        msgspec.json.encode(Residents(portal=f"http://{address}", agent_keys=keys, cookies=cookies))
-    )
-    servers.locust_options = [f"--residents={file}"]
+def add_past(made: EveningTown, agents: Collection[str]) -> None:
+    """Store a week of readings, and a journal after which the service plans the evening's slot at once.
 
-
-def sign_in_all(town: Town, homes: Sequence[str]) -> list[str]:
-    """Replace a test town's accounts by one for each home, and return their session cookies.
-
-    To hash thousands of passwords would take minutes.
+    Of the homes in `agents`, the utility has only what their meters have counted yesterday.
     """
-    rows = [{"name": home, "home": home, "role": "home", "password": "", "sessions": 0} for home in homes]
-    with closing(Database(town.accounts_url, migrations=MIGRATIONS)) as kept, kept.writing() as connection:
-        connection.execute(delete(accounts))
-        connection.execute(insert(accounts), rows)
-    app = Flask(__name__)
-    app.secret_key = (town.keys / "portal.key").read_bytes()
-    signer = SecureCookieSessionInterface().get_signing_serializer(app)
-    assert signer is not None
-    session = {"_permanent": True, "id": "load", "number": 0, "day": int(time.time()) // DAY_S}
-    return [signer.dumps({**session, "account": home}) for home in homes]
+    settings = made.town.settings
+    with made.town.records() as records:
+        for number in range(LOAD_DAYS + 1):
+            day = made.today - timedelta(days=LOAD_DAYS - number)
+            slots = slice(number * SLOTS, number * SLOTS + (EVENING_SLOT if day == made.today else SLOTS))
+            readings = {
+                each.household.home: _reading(each, slots)
+                for each in made.houses
+                if day == made.yesterday or each.household.home not in agents
+            }
+            records.put_readings(settings.slots_of(day).start, readings, source=Source.LIVE)
+        evening_s = moment_s(made.today, EVENING, settings)
+        records.note(max(each for each in events_of(settings, made.today) if each.at_s < evening_s), "done")
 
 
-def _houses(homes: int) -> list[House]:
+def edit_settings(text: str, **changes: str | Mapping[str, Any]) -> str:
+    """Return the text of a `market.toml` with other values; a mapping changes some values of a table."""
+    settings: Any = tomlkit.parse(text)
+    for name, value in changes.items():
+        if isinstance(value, str):
+            settings[name] = value
+        else:
+            settings[name].update(value)
+    return tomlkit.dumps(settings)
+
+
+def copy_tariff(source: str, to: Path, today: date, zone: str) -> None:
+    """Copy a tariff for the weeks around `today`. Generated spot prices replace its files, URLs and token."""
+    assume_tariff(source, to, today - timedelta(days=LOAD_DAYS), zone)
+    lines = parse_yaml(to.read_bytes())
+    # The service opens no day at an example's prices, unless they are confirmed.
+    confirmed = {*map(str, lines.get("confirmed_cents") or ()), *map(str, UTILITY_EXAMPLE_CENTS)}
+    lines["confirmed_cents"] = sorted(map(float, confirmed))
+    if spot := lines.get("spot"):
+        lines["spot"] = {"prices": SPOT_PRICES, "fallback_cents_per_kwh": spot["fallback_cents_per_kwh"]}
+        days = (today + timedelta(days=ahead) for ahead in range(-LOAD_DAYS, AHEAD + 1))
+        prices = {day: _spot_prices(len(quarters_of(day, time_zone(zone)))) for day in days}
+        write_prices(prices, time_zone(zone), to.with_name(SPOT_PRICES))
+    to.write_text(yaml.safe_dump(lines, sort_keys=False, allow_unicode=True), encoding="utf-8")
+
+
+def _spot_prices(quarters: int) -> list[int]:
+    """Return a day's prices, which fall from 12 cents at midnight to 6 cents at noon, nano per Wh."""
+    cents = 9 + 3 * np.cos(2 * np.pi * np.arange(quarters) / quarters)
+    return [round(each * CENT_PER_KWH) for each in cents]
+
+
+def generate_houses(homes: int) -> list[House]:
     """Generate houses, a third of them with solar panels and a battery, as in the town benchmark."""
     chance = np.random.default_rng(1)
     hours = np.arange((LOAD_DAYS + 1) * SLOTS) // 4
@@ -152,12 +149,6 @@ def _houses(homes: int) -> list[House]:
         household = Household(home=name, meter=name, battery=BATTERY if has_sun else None)
         houses.append(House(household, usual_kwh * chance.uniform(0.5, 1.5, hours.size), sun_kwh))
     return houses
-
-
-def _moved_home(town: Town, home: Household) -> Household:
-    """Return the utility's record of a home that runs its own agent and joins the live balance."""
-    key = town.agent(home.home).key.public_key.spki.hex()
-    return replace(home, own_agent=key, battery=None, consents=WITH_BALANCE)
 
 
 def _reading(house: House, slots: slice) -> Reading:

@@ -34,8 +34,7 @@ class UsageMeter:
         self._processes = {**local, ("load", Kind.GENERATOR): psutil.Process(generator_pid)}
         if has_agents:
             self._processes["load", Kind.AGENTS] = psutil.Process()
-        self._peer_bytes = _peer_bytes(servers)
-        self._disk_bytes = permanent_bytes(servers)
+        self._peer_bytes, self._disk_bytes = self._read_bytes()
         self._height = self._read_height()
         self._before = self._read_processes()
         self._machine_s = _machine_s()
@@ -55,8 +54,7 @@ class UsageMeter:
         ]
         height = self._read_height()
         servers = self._servers
-        peer_bytes = _peer_bytes(servers)
-        disk_bytes = permanent_bytes(servers)
+        sent_bytes, disk_bytes = self._read_bytes()
         transactions = transaction_bytes = chain_bytes = 0
         if height > self._height:
             for block in servers.gateways[0].blocks(self._height + 1, to_height=height):
@@ -72,7 +70,7 @@ class UsageMeter:
             transactions=transactions,
             transaction_bytes=transaction_bytes,
             chain_bytes=chain_bytes,
-            peer_bytes=peer_bytes - self._peer_bytes,
+            peer_bytes=sent_bytes - self._peer_bytes,
             disk_bytes=disk_bytes - self._disk_bytes,
         )
 
@@ -80,18 +78,23 @@ class UsageMeter:
         return max((gateway.describe().height for gateway in self._servers.gateways), default=0)
 
     def _read_processes(self) -> list[ProcessUsage]:
-        return [_so_far(node, kind, process) for (node, kind), process in self._processes.items()]
+        elsewhere = self._servers.read_processes() if isinstance(self._servers, Staging) else []
+        return [*elsewhere, *(_so_far(node, kind, each) for (node, kind), each in self._processes.items())]
+
+    def _read_bytes(self) -> tuple[int, int]:
+        if isinstance(self._servers, Staging):
+            return self._servers.read_bytes()
+        return peer_bytes(self._servers), permanent_bytes(self._servers)
 
 
 def _so_far(node: str, kind: Kind, process: psutil.Process) -> ProcessUsage:
     with suppress(psutil.NoSuchProcess):
         if process.status() != psutil.STATUS_ZOMBIE:
-            family = [process, *(process.children(recursive=True) if kind is Kind.SERVICE else ())]
             return ProcessUsage(
                 node=node,
                 kind=kind,
-                cpu_s=sum(map(cpu_s, family)),
-                memory_mb=round(sum(each.memory_info().rss for each in family) / 1e6),
+                cpu_s=cpu_s(process),
+                memory_mb=round(process.memory_info().rss / 1e6),
                 written_bytes=process.io_counters().write_bytes if hasattr(process, "io_counters") else 0,
             )
     raise RunFailed(f"the {kind} of {node} has ended; it may have run out of memory or disk")
@@ -103,9 +106,9 @@ def _machine_s() -> float:
     return times.user + times.nice + times.system + getattr(times, "steal", 0.0)
 
 
-def _peer_bytes(servers: Servers | Staging) -> int:
+def peer_bytes(servers: Servers) -> int:
     """Return the bytes of the messages that the first validator has sent to its peers."""
-    if isinstance(servers, Staging) or not servers.nodes:
+    if not servers.nodes:
         return 0
     with closing(HTTPConnection("127.0.0.1", servers.nodes[0].settings().ports.engine_metrics, 60)) as engine:
         engine.request("GET", "/metrics")
@@ -113,13 +116,11 @@ def _peer_bytes(servers: Servers | Staging) -> int:
     return round(sum(float(line.split()[-1]) for line in lines if line.startswith(SENT)))
 
 
-def permanent_bytes(servers: Servers | Staging) -> int:
+def permanent_bytes(servers: Servers) -> int:
     """Return the size of the first validator's permanent data: blocks, results and their indexes.
 
     The state and the engine's log stay bounded; in a short run they would be most of the growth.
     """
-    if isinstance(servers, Staging) or not servers.gateways:  # no ledger on this machine
-        return 0
     node = servers.nodes[0] if servers.nodes else None
     path = node.state_path if node else LedgerFolder(servers.ledger_path).data_path
     with Store(path, TABLES, read_only=True) as store:

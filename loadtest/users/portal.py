@@ -1,6 +1,11 @@
-"""Locust users that read portal pages. The default options match `make serve`."""
+"""Locust users of a portal.
+
+In a rehearsal they are all its families and staff. Otherwise they share one account and only read pages,
+which changes nothing; the default options match `make serve`.
+"""
 
 import os
+import random
 from argparse import ArgumentParser
 
 import requests
@@ -9,37 +14,33 @@ from locust.env import Environment
 
 from loadtest.generator.browser import new_browser, read_page
 from loadtest.generator.measured_user import MeasuredUser
+from loadtest.generator.visits import visits_of
 from loadtest.generator.workers import abort
 from loadtest.testbed.community import TIMEOUT_S
 
+PAGES = {"/today": 8, "/market": 1, "/money": 1}
+"""The pages of a single account, and their weights."""
+
 cookies = requests.cookies.RequestsCookieJar()
-"""All visitors share one session, because the portal limits how often an address may sign in."""
+"""Without a rehearsal, all visitors share one session, as the portal limits an address's sign-ins."""
 
 
 class Visitor(MeasuredUser):
-    """A user who mostly reads the Today page, and sometimes the Market or Money page."""
+    """A person who mostly reads the Today page."""
 
     def prepare(self) -> None:
-        """Create this user's own HTTP session."""
+        """Read the rehearsal's accounts, if there is one, and create this user's own HTTP session."""
+        self.visits = visits_of(self.environment)
         self.browser = _browser()
 
-    @task(8)
-    def today(self) -> None:
-        """Request the Today page."""
-        self._read("/today")
-
     @task
-    def market(self) -> None:
-        """Request the Market page."""
-        self._read("/market")
-
-    @task
-    def money(self) -> None:
-        """Request the Money page."""
-        self._read("/money")
-
-    def _read(self, path: str) -> None:
-        read_page(self, self.browser, self.environment.parsed_options.portal, path)
+    def visit(self) -> None:
+        """Make one visit."""
+        if self.visits:
+            self.visits.visit(self)
+        else:
+            [path] = random.choices(list(PAGES), list(PAGES.values()))
+            read_page(self, self.browser, self.environment.parsed_options.portal, path)
 
 
 def _browser() -> requests.Session:
@@ -64,6 +65,8 @@ def _add_options(parser: ArgumentParser) -> None:
 def _sign_in(environment: Environment, **_: object) -> None:
     options = environment.parsed_options
     assert options is not None
+    if options.rehearsal:
+        return
     form = {
         "name": options.account,
         "password": os.environ.get("WATTLOOM_PORTAL_PASSWORD", "three plain words"),

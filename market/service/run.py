@@ -23,7 +23,12 @@ from market.service.market import Market
 from market.service.payments import count_payments
 from market.storage.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda, events_of
 from market.storage.clock import LiveClock
-from market.storage.early_session import EarlySession, read_early_session, write_early_session
+from market.storage.early_session import (
+    EarlySession,
+    read_early_session,
+    take_bills_request,
+    write_early_session,
+)
 from market.storage.ledger import extend_certificate
 from market.storage.outages import note_outage
 from market.storage.readings.inbox import take_again
@@ -122,11 +127,14 @@ async def _work_through(
 
 
 async def _plan_on_request(market: Market, *, until_s: int) -> None:
-    """While no duty is due, hold tomorrow's session if an operator asks for it."""
+    """While no duty is due, hold tomorrow's session if an operator asks for it, or bill for a load test."""
     while (now_s := int(market.clock.seconds())) < until_s:
         asked = read_early_session(market.town)
         if asked is not None and asked.note is None and not market.tasks.is_paused():
             write_early_session(market.town, await _answer(market, asked, now_s))
+        if take_bills_request(market.town):
+            [due] = [each for each in events_of(market.settings, market.day(now_s)) if each.duty is Duty.BILL]
+            await _perform(market, replace(due, at_s=now_s), until_s=now_s)
         await market.clock.wait_until(min(until_s, now_s + market.clock.pace))
 
 

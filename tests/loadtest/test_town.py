@@ -16,7 +16,7 @@ from loadtest.generator.tally import Tally
 from loadtest.generator.traffic import Activity, Traffic, schedule
 from loadtest.report import tables, town_sizing
 from loadtest.report.checks import check_town_targets
-from loadtest.report.records import read_report
+from loadtest.report.records import Kind, ProcessUsage, read_report
 from loadtest.report.sizing import Costs, our_costs
 from loadtest.report.town_sizing import HostedCosts, Server, check_town, find_limits, fit_town, size_town
 from tests.loadtest.town_results import CPU_S, IDLE_CORES, ROUNDS, saved, town
@@ -99,7 +99,32 @@ def test_errors_stand_beside_their_request_and_fail_the_run():
         ["/today", "1", "1"],
         ["transactive:join_masked", "0", "2"],
     ]
-    assert [check.holds for check in check_town_targets(run, max_p95_ms=400)] == [False] * 3
+    assert [check.holds for check in check_town_targets(run, max_p95_ms=400)] == [False] * 4
+
+
+@pytest.mark.parametrize(("served", "holds"), [(100, True), (90, False)])
+def test_a_run_fails_if_its_load_did_not_arrive(served, holds):
+    run = town(100)
+    alone = {
+        name: replace(step, counts=replace(step.counts, served=served)) for name, step in run.alone.items()
+    }
+    for activity in (Activity.SLOT, Activity.BLOCK):  # these go to the ledger
+        alone[activity] = run.alone[activity]
+    session, busiest = (replace(step, done={}) for step in (run.session, run.busiest))
+    checks = check_town_targets(replace(run, alone=alone, session=session, busiest=busiest))
+    assert {check.name: check.holds for check in checks}["the load"] == holds
+
+
+def test_the_verdict_names_the_limit_the_busiest_server_and_a_busy_generator():
+    run = town(1_000)
+    limits = {"half a core of the portal": 2_500, "half a core of the service": 9_000}
+    verdict = tables.town_verdict(run, limits)
+    assert "about 2,500 homes; the limit is half a core of the portal" in verdict
+    assert "the busiest was the validator, which used 1.14 cores in the step 'session'" in verdict
+    assert "generator" not in verdict
+    generator = ProcessUsage(node="load", kind=Kind.GENERATOR, cpu_s=19, memory_mb=100)
+    busiest = replace(run.busiest, usage=run.busiest.usage.with_workers([generator]))
+    assert "the generator used 95% of a core" in tables.town_verdict(replace(run, busiest=busiest), limits)
 
 
 @pytest.mark.parametrize(("slower", "code"), [(1.5, 0), (3, 1), (0.4, 1)])

@@ -16,7 +16,7 @@ from market.billing.customers import Language
 from market.billing.letters.texts import change_text
 from market.billing.wording import Wording
 from market.office.customers.home_table import write_table
-from market.office.customers.lookup import customers_in_file
+from market.office.customers.lookup import customers_in_file, sender_name
 from market.storage.folder import Town
 from market.storage.mail import MailDeclined, MailError, NoMailServer, NotSent, connected, send
 from market.storage.records import Records
@@ -158,5 +158,6 @@ def _words(town: Town, notice: ChangeNotice) -> tuple[str, str]:
         if written := customers_in_file(town):
             sender = [written.utility.name, *written.utility.address, written.utility.contact]
             words = Wording.of(written.utility, words.language)
+    sender[0] = sender_name(town, sender[0])
     day = town.settings.calendar.day(notice.at_s)
     return change_text(notice.name, day, notice.iban_end, sender, words, last_day=notice.last_day)

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from identity.digests import is_for_load_tests
 from market.billing.bank.payout_limit import PayoutLimit
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, MarketCustomers, Utility, read_customers
@@ -32,6 +33,9 @@ from wattloom.messages import Remedy, system_reason
 
 CUSTOMERS: Final = "customers.yaml"
 """The file with the utility's invoice details and hand-kept customers; no invoice is written without it."""
+
+LOAD_TEST_WORDS: Final = {"en": "LOAD TEST, DO NOT PAY", "de": "LASTTEST, NICHT ZAHLEN"}
+LONGEST_NAME: Final = 70
 
 
 def customers_of(town: Town, records: Records) -> MarketCustomers:
@@ -78,8 +82,16 @@ def payout_limit_of(town: Town) -> PayoutLimit | None:
     return None if limit_cents is None else PayoutLimit(town.invoices, limit_cents=limit_cents)
 
 
+def sender_name(town: Town, name: str) -> str:
+    """Return the utility's name for documents and bank files, which is marked on a ledger for load tests."""
+    if not is_for_load_tests(town.settings.chain_id):
+        return name
+    return f"{LOAD_TEST_WORDS[town.settings.language]} - {name}"[:LONGEST_NAME]
+
+
 def _as_sender(town: Town, utility: Utility) -> Utility:
     """Add what `market.toml` says about the utility's letters, so that each document stores it."""
+    utility = replace(utility, name=sender_name(town, utility.name))
     if town.settings.accounts.printed_reference:
         utility = replace(utility, printed_reference=True)
     if town.mode.has_treasurer and utility.has_members is UNSET:

@@ -6,6 +6,7 @@ from typing import Final
 from babel.numbers import format_currency
 from flask import Blueprint, Response, abort
 
+from market.office.customers.lookup import sender_name
 from market.portal.answers import download
 from market.portal.context import own_household, the_portal
 from market.portal.formats import amount, clock, money
@@ -30,7 +31,8 @@ def day_as_pdf(day: str) -> Response:
 
     household = own_household()
     bill = day_bill(the_portal(), household, date_of_address(day)) or abort(404)
-    sender = gettext("Energy bill from %(utility)s", utility=the_portal().town.settings.organisation)
+    town = the_portal().town
+    sender = gettext("Energy bill from %(utility)s", utility=sender_name(town, town.settings.organisation))
     title = f"{household.home}, {day}: {amount(bill.total_nano)}"
     notes = [
         gettext("Without VAT and fixed charges, which the invoice adds."),

@@ -106,6 +106,11 @@ def _is_known(name: str) -> bool:
 
 
 def _mark(name: str) -> str:
+    return device_cookie(
+        current_app.config["SECRET_KEY"], name, the_portal().accounts.credentials_digest(name)
+    )
+
+
+def device_cookie(secret: bytes, name: str, credentials_digest: bytes) -> str:
     """Return the device cookie for an account. A new password or one-time code key invalidates it."""
-    marked = f"device {name}".encode() + the_portal().accounts.credentials_digest(name)
-    return hmac.new(current_app.config["SECRET_KEY"], marked, "sha256").hexdigest()
+    return hmac.new(secret, f"device {name}".encode() + credentials_digest, "sha256").hexdigest()
