@@ -41,9 +41,9 @@ def write_report(report: Report, page: Path) -> None:
             models.append((costs, sizes, sizing.check_model(run, costs)))
     towns = []
     for town in report.towns:
-        costs, hosted = sizing.costs_of_town(town)
-        needs = [size_town(replace(town.traffic, homes=n), costs, hosted) for n in sizing.HOMES]
-        towns.append((town, needs, find_limits(town.traffic, costs, hosted)))
+        fitted, hosted = sizing.costs_of_town(town)
+        needs = [size_town(replace(town.traffic, homes=n), fitted, hosted) for n in sizing.HOMES]
+        towns.append((town, needs, find_limits(town.traffic, fitted, hosted)))
     transfers = tables.paper_runs(report.runs)
     text = render_page(
         TEMPLATE,

@@ -7,8 +7,9 @@ import time
 from typing import Final
 
 from chaincode.api import Int64Array
+from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, PlaceOrder, SetTariff, SlotRef
-from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Pricing, Side, Slot, SlotStatus
+from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side, Slot, SlotStatus
 from loadtest.generator.tally import Tally
 from loadtest.report.records import Check
 from loadtest.testbed.agents import counting_failures

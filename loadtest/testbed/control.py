@@ -67,7 +67,7 @@ def control_server(host: Host) -> Iterator[WSGIServer]:
             host.stop()
 
 
-def ask_host(plan: Plan, host: str, step: str, result_type: type[T], *arguments: object) -> T:
+def ask_host(plan: Plan, host: str, step: str, result_type: type[T], *arguments: int) -> T:
     """Let a machine perform a step, and return its result. May raise `RunFailed`."""
     address = f"{host}:{plan.ports.control}"
     try:
@@ -75,7 +75,7 @@ def ask_host(plan: Plan, host: str, step: str, result_type: type[T], *arguments:
             session.trust_env = False  # a proxy must not get the token
             answer = session.post(
                 f"http://{address}/{step}",
-                json=arguments or [],
+                json=list(arguments),
                 headers={"Authorization": f"Bearer {plan.token}"},
                 timeout=(ANSWER_S, 2 * START_S),
             )

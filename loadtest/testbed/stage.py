@@ -37,7 +37,7 @@ class Stage(Staging):
     roots: bytes
     made: EveningTown
 
-    def ask_market(self, step: str, result_type: type[T], *arguments: object) -> T:
+    def ask_market(self, step: str, result_type: type[T], *arguments: int) -> T:
         """Let the market's machine perform a step of `Host`."""
         return ask_host(self.plan, self.plan.hosts[0], step, result_type, *arguments)
 

@@ -1,6 +1,5 @@
 """The manual's way from an installed market to a verdict, and what a rehearsal must not take over."""
 
-import json
 import shlex
 import subprocess
 import sys
@@ -21,6 +20,7 @@ from loadtest.testbed.rehearsal import Rehearsal
 from loadtest.testbed.servers import serving
 from loadtest.testbed.town import EVENING, copy_town, edit_settings
 from market.billing.customers import Customer
+from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
 from market.local_time import local_time
 from market.storage.early_session import ask_for_bills, take_bills_request
@@ -42,7 +42,8 @@ valid_from: 2020-01-01
 vat_percent: 20
 spot: {prices: "https://private.example/{token}", token_file: private.token, fallback_cents_per_kwh: 9}
 charges:
-  - {name: Energy, part: energy, energy_from: any, cents_per_kwh: 17.5, spot_factor: 1}
+  - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 7.5, spot_factor: 1}
+  - {name: Grid, part: grid, energy_from: any, cents_per_kwh: 6}
 feed_in:
   - {cents_per_kwh: 4}
 """
@@ -111,8 +112,8 @@ def test_a_rehearsal_has_the_rules_and_size_of_its_market_and_nothing_private(re
 
 
 def test_a_rehearsals_invoices_say_that_they_are_not_real(rehearsal):
-    records = [json.loads(file.read_bytes()) for file in rehearsal.market_path.glob("invoices/*/home*.json")]
-    assert [record["utility"]["name"] for record in records] == ["LOAD TEST, DO NOT PAY - Rehearsal"] * 6
+    invoices = read_issued(Town(rehearsal.market_path).invoices)
+    assert [each.utility.name for each in invoices] == ["LOAD TEST, DO NOT PAY - Rehearsal"] * 6
 
 
 @pytest.mark.parametrize("hour", [0, 10, 11, 23])
