@@ -15,12 +15,10 @@ from loadtest.generator.traffic import TOWN_HOMES, Traffic
 from loadtest.report.records import MEDIAN_MS, Kind, RateAtMedian, Run, Setup, Step, Usage, median_round
 from loadtest.report.validator_cpu import derive_validator_cpu
 from loadtest.runs.quarter_hour import trade_quarter_hour
-from loadtest.testbed.installation import example_installation
 from loadtest.testbed.quota import within_quota
 from loadtest.testbed.rehearsal import Rehearsal
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import with_verification_us
-from loadtest.testbed.stage import Stage, local_rehearsal, running_stage
 from loadtest.testbed.staging import Staging, Target
 from loadtest.testbed.usage import UsageMeter
 from network.consortium.create import NO_PLUGINS
@@ -295,8 +293,12 @@ def _started(setup: Setup, plugins: Mapping[str, int]) -> Iterator[Servers]:
 
 
 @contextmanager
-def _billed_town(rehearsal: Rehearsal | None, tell: Tell) -> Iterator[Stage]:
+def _billed_town(rehearsal: Rehearsal | None, tell: Tell) -> Iterator[Staging]:
     """Start a rehearsal's servers, or those of a new town, and let its service bill a day."""
+    # The market's modules load slowly, and the other scenarios do not need them.
+    from loadtest.testbed.installation import example_installation
+    from loadtest.testbed.stage import local_rehearsal, running_stage
+
     with ExitStack() as stack:
         if rehearsal is None:
             example = example_installation(Traffic(homes=TOWN_HOMES), validators=1)

@@ -91,6 +91,11 @@ def next_interval(worker):
 def test_workers_get_every_due_time_once_and_no_more_users_than_they_have():
     parts = Load(users=3, seconds=1, due_s=[0.1, 0.2, 0.3]).divide([1, 0, 2])
     assert [(part.users, part.due_s) for part in parts] == [(1, [0.1, 0.3]), (0, None), (2, [0.2])]
+    scripted = Load(users=2, seconds=1, due_s=[0.1, 0.2, 0.3], script=["a", "b", "c"], goes_on=True)
+    assert [(part.script, part.goes_on) for part in scripted.divide([1, 1])] == [
+        (["a", "c"], True),
+        (["b"], True),
+    ]
     assert [part.users for part in Load(users=1, seconds=1).divide([2, 2])] == [1, 0]
 
 
