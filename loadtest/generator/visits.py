@@ -34,9 +34,6 @@ class Visits:
     def __init__(self, rehearsal: Rehearsal) -> None:
         self.rehearsal = rehearsal
         self.plan = rehearsal.load_plan()
-        with new_browser() as browser:
-            if MARK not in get_page(browser, f"{self.plan.portal}/sign-in").text:
-                raise LoadError(f"the portal at {self.plan.portal} is not that of a ledger for load tests")
         homes = random.sample(self.plan.homes, len(self.plan.homes))  # each worker has an order of its own
         self._homes = cycle(homes)
         self._hosted = cycle(each for each in homes if each.is_hosted)
@@ -52,7 +49,8 @@ class Visits:
 
     def _read(self, path: str, user: MeasuredUser) -> None:
         with _browser_of(next(self._homes)) as browser:
-            tally.received[path] += read_page(user, browser, self.plan.portal, path)
+            size = read_page(user, browser, self.plan.portal, path)
+        tally.received[path] += size
 
     def _sign_in(self, user: MeasuredUser) -> None:
         """Sign in from a known browser, because the portal allows an address only a few unknown ones."""
@@ -121,7 +119,13 @@ class Visits:
 def visits_of(environment: Environment) -> Visits | None:
     """Return the visits that all users of this process share; None without `--rehearsal`."""
     folder = options_with(environment, "rehearsal").rehearsal
-    return _visits(folder) if folder else None
+    if not folder:
+        return None
+    visits = _visits(folder)  # it makes no request, or other users would meanwhile build their own
+    with new_browser() as browser:
+        if MARK not in get_page(browser, f"{visits.plan.portal}/sign-in").text:
+            raise LoadError(f"the portal at {visits.plan.portal} is not that of a ledger for load tests")
+    return visits
 
 
 @cache
