@@ -22,7 +22,7 @@ MARKET_ID: Final = "gate"
 
 PLACE: Final = "auction:place_order"
 ORDERS_PER_S: Final = 25
-SPARE_S: Final = 10
+SPARE_S: Final = 15
 """The time between the last order's due time and the gate, s."""
 
 CLEARING_S: Final = 300
