@@ -41,7 +41,13 @@ if TYPE_CHECKING:
     from loadtest.testbed.rehearsal import Rehearsal
 
 app = Commands(
-    "loadtest", help="Measure throughput and latency with Locust, and size machines for a number of homes."
+    "loadtest",
+    help="Measure throughput and latency with Locust, and size machines for a number of homes.",
+    panels={
+        "Run tests": ("run", "matrix", "locustfile"),
+        "Rehearse on your servers": ("rehearse", "serve"),
+        "Use reports": ("size", "check", "compare"),
+    },
 )
 
 MAX_VALIDATORS = 40
@@ -315,7 +321,9 @@ def run(
 
 @app.command()
 def rehearse(
-    market: Annotated[Path, typer.Argument(help="Folder of the real market, whose ledger must be running.")],
+    market: Annotated[
+        Path, typer.Argument(help="Folder of the real market, such as town. Its ledger must run.")
+    ],
     folder: Annotated[Path, typer.Argument(help="New folder for the rehearsal, such as rehearsal.")],
     host: Annotated[
         list[str] | None,
@@ -366,7 +374,7 @@ def rehearse(
 
 @app.command()
 def serve(
-    folder: Annotated[Path, typer.Argument(help="This machine's copy of the rehearsal's folder.")],
+    folder: Annotated[Path, typer.Argument(help="This machine's copy of the folder, such as rehearsal.")],
     host: Annotated[str, typer.Option(help="Name of this machine in the rehearsal.")] = LOOPBACK,
 ) -> None:
     """Let load tests start and measure this machine's servers of a rehearsal, until interrupted.
