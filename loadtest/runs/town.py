@@ -150,6 +150,7 @@ class _Day:
                     raise RunFailed(f"the service has opened no session: {note}")
         finally:
             opened.cancel()
+            await asyncio.gather(opened, return_exceptions=True)  # else asyncio logs a cancelled call
         opened.result()
 
     async def _check_bills(self, note: str) -> Check:

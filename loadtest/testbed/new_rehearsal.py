@@ -164,7 +164,10 @@ def _make_market(real: Installation, rehearsal: Rehearsal, place: Membership) ->
     town = Town.create(rehearsal.market_path, settings, now_s=now_s, membership=place)
     copy_tariff(real.tariff, town.path / town.settings.tariff, today, "UTC")
     (town.path / CUSTOMERS).write_text(UTILITY)
-    households = [each.household for each in generate_houses(real.traffic.homes)]
+    # In a peer-to-peer market, only the homes whose agents may order take part in the session.
+    may_order = town.settings.trading.kind == "peer-to-peer"
+    houses = generate_houses(real.traffic.homes)
+    households = [replace(each.household, agent_orders=may_order) for each in houses]
     customers = {each.home: Customer(name=f"Test customer {each.home}") for each in households}
     town.add_homes(households, now_s=now_s, customers=customers)
     with town.records() as records:
