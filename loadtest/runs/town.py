@@ -174,7 +174,7 @@ class _Day:
         if activity is Activity.REPORT:
             per_s = min(per_s, REPORTS_ALONE * traffic.agents / seconds)
         elif activity is Activity.VIEW:
-            seconds = max(seconds, VISITS_S)
+            seconds = max(seconds, VISITS_S * max(1, self._setup.workers))  # each worker has its own turns
         return await self._play(f"{activity} alone", {activity: per_s}, seconds)
 
     async def _play(
