@@ -95,7 +95,8 @@ def proposals() -> PageResponse[ProposalsPage]:
             )
     except ClientError as error:
         figures = ProposalsPage(problem=unanswered(error))
-    return show("proposals.html", figures, forms=FORMS, own=own)
+    is_on_network = bool(the_portal().town.settings.ledger.gateways)  # only its commands certify a voting key
+    return show("proposals.html", figures, forms=FORMS, own=own, is_on_network=is_on_network)
 
 
 @bp.get("/console/proposals.csv")

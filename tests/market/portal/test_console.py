@@ -18,6 +18,7 @@ from jsonschema import Draft202012Validator
 
 from chaincode.auction.batch_records import PlaceBatch
 from chaincode.auction.records import SlotStatus
+from chaincode.escrow.records import HoldNode, Term
 from chaincode.governance.messages import AnyAction
 from chaincode.transactive.circle_records import Fate
 from market.households.household import Household
@@ -386,6 +387,20 @@ def test_a_proposal_shows_its_effect_its_votes_and_the_command_to_vote(console):
     assert (proposal["yes"], proposal["needed"], proposal["awaited"]) == (1, 2, ["town"])
     assert shlex.split(proposal["commands"][1])[-1] == '{"number": 2, "approve": false}'
     assert (closed["effect"], closed["commands"]) == ("east may be liable for up to 500.00 EUR.", [])
+
+
+def test_a_solo_ledger_offers_no_voting_key_because_no_command_could_certify_it(console):
+    staff = signed_in(console.app, console.portal, Role.STAFF, name="operator")
+    assert "Make a key" not in staff.get("/console/proposals").text
+
+
+def test_the_network_page_says_how_many_hold_nodes_can_fail(console, monkeypatch):
+    nodes = [HoldNode(organisation=name, public_key=b"", address=f"{name}.example:7490") for name in "abcd"]
+    term = Term(number=3, starts_at_s=1_780_000_000, ends_at_s=1_782_000_000, nodes=nodes)
+    monkeypatch.setattr("market.portal.console.network._newest_term", lambda _: term)
+    page = console.auditor.get("/console/network").text
+    assert "A hold needs 3 of its 4 nodes, so 1 can fail." in page
+    assert "d.example:7490" in page
 
 
 def test_every_kind_of_action_has_its_form_and_its_effect_in_words(console):
