@@ -4,6 +4,7 @@
 import asyncio
 import csv
 import os
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -179,3 +180,8 @@ def test_the_count_falls_when_a_browser_has_downloaded_the_letters(carl, portal)
         assert started.value.path().read_text().count("/welcome/") == 2
         page.get_by_text("Nobody is waiting for an invitation.").wait_for()
         assert page.locator("#counts dd").all_inner_texts() == ["0", "0", "2", "0"]
+
+
+def test_a_german_invitation_writes_its_last_day_in_german(carl, inbox):
+    carl.post(PAGE, data=MAIL)
+    assert re.search(r"gilt einmal, bis \d+\. \w+ \d{4}\.", inbox.pop().get_content())
