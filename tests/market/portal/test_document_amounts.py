@@ -49,7 +49,7 @@ def finish(work):
 def cents(text):
     """Return the first amount in a text; what the home gets is negative."""
     sign, digits = re.search(r"(you get |You get |-)?€?(\d+\.\d\d)", text).groups()
-    return int(Decimal(digits) * (-100 if sign else 100))
+    return int(Decimal(digits) * (-100 if sign or text.endswith(" credited") else 100))
 
 
 def words(html):
@@ -177,6 +177,7 @@ def test_an_open_amount_stands_in_the_row_of_the_document_that_can_be_paid(books
     assert "Open:" not in rows[1]
     assert "No. 2 states what is left to pay" in rows[1]
     assert "Open: €30.00" in rows[2]
+    assert words(rows[2]).endswith("€20.00 credited")
     assert "Still to pay 30.00 EUR" in books.pdf(2)
 
 
