@@ -1,11 +1,14 @@
 """Locust as a process of its own: it changes how Python's threads and sockets wait."""
 
 import json
+import os
 import re
+import signal
 import subprocess
 import sys
 import time
 from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -180,8 +183,16 @@ def test_locust_writes_nothing_to_a_ledger_that_was_not_made_for_load_tests(tmp_
     with serving(folder) as (address, _process):
         options = [f"--host={address}", f"--ledger={folder.path}", f"--organisation={tmp_path}/ca"]
         command = locust(SimpleNamespace(locust_options=options), LOCUSTFILE, "--run-time=60s", *way)
-        ended = subprocess.run(command, capture_output=True, text=True)
-        with Client([address], ca_certificate=read_roots(folder.path)) as client:
-            assert client.describe().height == 0
+        # Forked workers outlive a master that has refused, and would keep a pipe open.
+        with (tmp_path / "log").open("w") as log:
+            ended = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+        ended.wait()
+        with suppress(ProcessLookupError):
+            os.killpg(ended.pid, signal.SIGKILL)
+        auditor = authority.issue_client("audit", role="auditor", not_before_s=int(time.time()) - 60)
+        with Client([address], ca_certificate=read_roots(folder.path), identity=auditor) as client:
+            height = client.describe().height  # an idle ledger may have made empty blocks
+            blocks = client.blocks(1, to_height=height) if height else ()
+            assert not any(Block.decode(each.block).txs for each in blocks)
     assert ended.returncode == 1
-    assert f"the ledger valley at {address} was not made for load tests" in ended.stderr
+    assert f"the ledger valley at {address} was not made for load tests" in (tmp_path / "log").read_text()
