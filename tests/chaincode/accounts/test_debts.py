@@ -163,8 +163,9 @@ def test_an_invoice_is_booked_by_its_total_and_at_most_with_the_new_lines_of_its
         book(100)
     members.next_day()
     for wrong in ({"nano": 101}, {"nano": 1, "by": "east", "debtor": "north"}, {"nano": 1, "by": "west"}):
-        with pytest.raises(LessOwed):
+        with pytest.raises(LessOwed) as refusal:
             book(**wrong)
+        assert refusal.value.details["owed_nano"] == (100 if wrong == {"nano": 101} else 0)
     assert [book(nano) for nano in (40, 40, 10, 100, 100)] == [-440, -440, -440, -500, -500]
     members.next_day()
     with pytest.raises(LessOwed):  # those payments are no new lines of the other side

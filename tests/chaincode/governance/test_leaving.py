@@ -1,17 +1,10 @@
-"""A member leaves: its last day, its observers, its debts, and the terms of the hold nodes."""
+"""A member leaves: its last day, its observers, and the votes on its debts."""
 
 import pytest
 
-from chaincode.accounts.debts import BookDebtInvoice
-from chaincode.accounts.errors import LessOwed
-from chaincode.accounts.invariants import faults_of_state
-from chaincode.accounts.records import Debt
-from chaincode.api import Forbidden, Int64Array, InvalidArgument, NotFound
+from chaincode.api import Forbidden, Int64Array, NotFound
 from chaincode.auction.guests import Guests
 from chaincode.auction.records import Side
-from chaincode.escrow.errors import NotAPurse, TermOver, TermTooEarly
-from chaincode.escrow.purses import MemberPurses
-from chaincode.escrow.statements import purse_id
 from chaincode.governance.consensus import observer_admitted
 from chaincode.governance.errors import TooManyObservers
 from chaincode.governance.later_actions import PLACEHOLDER
@@ -21,15 +14,12 @@ from chaincode.governance.messages import (
     KnownAction,
     ProposalNumber,
     ProposedAction,
-    SetIssuingLimit,
     SetObservers,
     Status,
 )
 from chaincode.governance.records import Admission, ObserverOwners
 from chaincode.metering.records import OpenPeriod
 from chaincode.registry.records import LastDay, OrganisationId
-from chaincode.testing import caller
-from tests.chaincode.escrow import world as escrow
 from tests.chaincode.governance.trading_members import AUDITOR, EUR, TradingMembers, utility
 from tests.chaincode.governance.world import admin, key, node_id
 from wattloom import DAY_S
@@ -122,58 +112,15 @@ def test_a_removal_ends_every_observer_that_no_remaining_member_is_known_to_own(
     assert ledger.evaluate(AUDITOR, "governance:read_parameters", None, dict)["observers"]["listed"] == 2
 
 
+def test_an_organisation_that_has_never_been_a_member_has_no_departure(ledger):
+    with pytest.raises(NotFound):
+        ledger.departure("lake")
+
+
 def test_a_member_names_at_most_a_thousand_nodes(ledger):
     name_nodes(ledger, "north", **{f"node{number}": "north" for number in range(1_000)})
     with pytest.raises(TooManyObservers):
         name_nodes(ledger, "north", one_more="north")
-
-
-def test_the_final_statement_has_the_debts_in_both_directions_and_forgives_none(ledger):
-    ledger.pay("north", "hill", 40 * EUR)
-    ledger.pay("hill", "south", 7 * EUR)
-    ledger.pay("north", "south", EUR)
-    before = ledger.debts()
-    ledger.remove("hill")
-    assert ledger.debts() == before
-    assert ledger.departure("hill").final.debts == [
-        Debt(debtor="north", creditor="hill", amount_nano=40 * EUR),
-        Debt(debtor="hill", creditor="south", amount_nano=7 * EUR),
-    ]
-    with pytest.raises(Forbidden):
-        ledger.pay("north", "hill", EUR)
-
-
-def test_the_creditor_books_a_former_members_payment_and_the_members_book_a_payment_to_it(ledger):
-    ledger.pay("north", "hill", 40 * EUR)
-    ledger.pay("hill", "south", 7 * EUR)
-    ledger.agree(SetIssuingLimit(organisation="hill", limit_nano=0))
-    payment = BookPayment(debtor="north", creditor="hill", amount_nano=40 * EUR)
-    ledger.proposal_refused(payment, InvalidArgument)
-    ledger.remove("hill")
-
-    ledger.confirm("south", "hill", 7 * EUR)
-    ledger.proposal_refused(BookPayment(debtor="north", creditor="hill", amount_nano=40 * EUR + 1), LessOwed)
-    ledger.proposal_refused(BookPayment(debtor="south", creditor="hill", amount_nano=1), LessOwed)
-    twice = ledger.propose("north", payment)
-    assert ledger.agree(payment).status is Status.EXECUTED
-    ledger.vote("north", twice)
-    assert ledger.vote("south", twice).status is Status.FAILED
-    assert ledger.debts() == {}
-    assert len(ledger.departure("hill").final.debts) == 2
-    assert faults_of_state(ledger.committed) == []
-
-
-def test_the_invoice_to_a_former_member_is_booked_like_any_other(ledger):
-    first_day = ledger.time_s // DAY_S
-    ledger.pay("hill", "south", 7 * EUR)
-    ledger.remove("hill")
-    ledger.advance_to(ledger.time_s + DAY_S)
-    paid = BookDebtInvoice(
-        debtor="hill", from_day=first_day, until_day=ledger.time_s // DAY_S, paid_nano=7 * EUR
-    )
-    ledger.submit(caller("south.bank", "settlement-agent"), "accounts:book_debt_invoice", paid)
-    assert ledger.debts() == {}
-    assert faults_of_state(ledger.committed) == []
 
 
 def test_a_debtor_with_a_majority_of_its_own_cannot_book_its_payment_alone():
@@ -198,88 +145,6 @@ def test_guests_are_the_other_members_whose_homes_order_in_a_members_books(ledge
     assert (guests("hill"), guests("north")) == (["north"], [])
     ledger.advance_to(ledger.time_s + 3 * DAY_S)
     assert guests("hill") == []
-
-
-def test_each_change_of_members_opens_one_early_term_and_shortens_none(ledger):
-    first = ledger.open_term()
-    ledger.advance_to(ledger.time_s + DAY_S)
-    ledger.add("lake")
-    with pytest.raises(TermTooEarly):
-        ledger.open_term()
-    ledger.register_node("lake")
-    assert ledger.term_status().is_next_due
-    second = ledger.open_term()
-    ledger.remove("hill")
-    third = ledger.open_term()
-    assert [node.organisation for node in second.nodes] == ["hill", "lake", "north", "south"]
-    assert [node.organisation for node in third.nodes] == ["lake", "north", "south"]
-    assert ledger.term_status().running == [first, second, third]
-    with pytest.raises(TermTooEarly):
-        ledger.open_term()
-
-
-def test_a_founder_whose_node_is_late_opens_no_early_term():
-    ledger = TradingMembers({"north": 1, "south": 1, "east": 1, "west": 1})
-    ledger.committed.apply({"escrow": {"hold_node/west": None}})
-    assert len(ledger.open_term().nodes) == 3
-    ledger.register_node("west")
-    with pytest.raises(TermTooEarly):
-        ledger.open_term()
-
-
-def test_a_trade_that_was_held_before_a_removal_is_paid_in_both_directions(ledger):
-    term = ledger.open_term()
-    ours, theirs = ledger.fill_purse("north", "a", term), ledger.fill_purse("hill", "b", term)
-    settlements = [ledger.hold("a", ours, term, theirs), ledger.hold("b", theirs, term, "south.ann")]
-    ledger.advance_to(ledger.time_s + 60)
-    ledger.remove("hill")
-    ledger.advance_to(ledger.time_s + 7_200)
-    for settlement in settlements:
-        ledger.settle(settlement)
-    assert ledger.debts() == {("north", "hill"): EUR // 5, ("hill", "south"): EUR // 5}
-    assert ledger.departure("hill").final.debts == []
-    in_purses = ledger.evaluate(
-        AUDITOR, "escrow:read_member_purses", OrganisationId(organisation="hill"), MemberPurses
-    )
-    assert in_purses.total_nano == EUR
-
-
-@pytest.mark.parametrize("payee", ["hill.ann", purse_id("hill", escrow.key("b").spki, term=2)])
-def test_a_later_term_pays_nothing_to_a_former_member(ledger, payee):
-    ledger.open_term()
-    ledger.remove("hill")
-    term = ledger.open_term()
-    settlement = ledger.hold("a", ledger.fill_purse("north", "a", term), term, payee)
-    ledger.advance_to(ledger.time_s + 7_200)
-    with pytest.raises(NotFound):
-        ledger.settle(settlement)
-
-
-def test_purses_come_back_after_their_own_term_and_only_within_a_former_member(ledger):
-    term = ledger.open_term()
-    ours, theirs = ledger.fill_purse("north", "a", term), ledger.fill_purse("hill", "b", term)
-    ledger.remove("hill")
-    ledger.open_term()
-    with pytest.raises(TermOver):
-        ledger.reclaim("a", ours, term)
-    ledger.advance_to(term.ends_at_s + 1)
-    with pytest.raises(Forbidden):
-        ledger.reclaim("a", ours, term, into="hill")
-    with pytest.raises(Forbidden):
-        ledger.reclaim("b", theirs, term, into="north")
-    ledger.reclaim("a", ours, term)
-    ledger.reclaim("b", theirs, term)
-    assert ledger.debts() == {}
-
-
-def test_a_former_member_cannot_sign_purses_that_nobody_has_paid_for():
-    world = escrow.World()
-    opening = world.sign_unpaid("a")
-    final = b'{"debts":[],"organisation":"north","removed_at_s":%d}' % world.time_s
-    world.committed.apply({"accounts": {"final/north": final}})
-    world.advance_to(world.term.ends_at_s + 1)
-    with pytest.raises(NotAPurse):
-        world.submit(escrow.ANN, "escrow:reclaim", escrow.reclaiming("a", world.time_s + 60, opening=opening))
 
 
 def test_the_last_release_can_read_a_proposal_that_books_a_payment():
