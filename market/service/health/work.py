@@ -218,7 +218,7 @@ def _under_way(moment: CheckMoment, entry: Entry) -> Check:
     )
     return INVOICES.warning(
         Message("are late, and are being written"),
-        since_s=moment.began_s(entry.at_s) + STUCK_S,
+        since_s=moment.began_s(entry.at_s + STUCK_S),
         remedy=remedy,
     )
 
@@ -306,13 +306,13 @@ def _due_days(
         for day, count in sorted(unbilled.items())
     ]
     state = State.FAILING if is_urgent else State.WARNING
-    since_s = _due_s(moment, min(unbilled))
+    since_s = moment.began_s(_due_s(moment, min(unbilled)))
     yield BILLS.found(state, Message("not billed: %(days)s", days=some_of(counts)), since_s=since_s)
 
 
 def _due_s(moment: CheckMoment, day: date) -> int:
     settings = moment.town.settings
-    return moment.began_s(moment_s(day + timedelta(days=1), settings.day.bills, settings))
+    return moment_s(day + timedelta(days=1), settings.day.bills, settings)
 
 
 def _missing_vote(town: Town) -> Message | None:
@@ -361,7 +361,8 @@ def _readings(
         if estimated_on
         else []
     )
-    return READINGS.warning(join_messages(problems), since_s=_due_s(moment, min([*days, *estimated_on])))
+    due_s = _due_s(moment, min([*days, *estimated_on]))
+    return READINGS.warning(join_messages(problems), since_s=moment.began_s(due_s))
 
 
 def _undelivered(town: Town, records: Records, day: date) -> list[Household]:
