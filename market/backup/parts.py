@@ -24,7 +24,7 @@ from market.backup.listing import FileStatus, Listing
 from market.backup.part_store import PartStore, Tell
 
 MONTH_FOLDER: Final = re.compile(r"invoices/(\d{4}-\d\d)")
-DOCUMENT: Final = re.compile(r".*-(\d+)\.(?:pdf|csv)", re.DOTALL)
+DOCUMENT: Final = re.compile(r".*-(\d+)\.(?:pdf|csv|csv\.gz)", re.DOTALL)
 RECORD: Final = re.compile(r"invoices/(?:issued/|mail/invoice-)([1-9]\d*)\.json")
 """The files of an invoice that lie outside its month's folder."""
 

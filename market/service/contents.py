@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from datetime import date
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
@@ -28,6 +28,7 @@ from market.billing.bank.collection import Collection
 from market.billing.index import stamp_of
 from market.billing.invoicing import numbering, terms
 from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.table_files import PLAIN, read_table, table_file
 from market.billing.letters.reminders import read_reminder
 from market.office.invoice_runs.late_decision_backup import read_decisions
 from market.office.invoice_runs.late_invoicing import read_late_corrections
@@ -118,8 +119,21 @@ def _pdf_of(town: Town, file: Path) -> Path:
 
 def _invoice(town: Town, file: Path) -> None:
     """Require an invoice and its table of slots, which cannot be generated from the invoice's daily sums."""
-    table = _pdf_of(town, file).with_suffix(".csv")
-    _require_end(table, b"\n", Message("%(advice)s, or write a line into it that it is lost", advice=RESTORE))
+    pdf = _pdf_of(town, file)
+    table = table_file(pdf)
+    plain = pdf.with_suffix(PLAIN)
+    remedy = Message(
+        "%(advice)s, or write a line into %(name)s that it is lost", advice=RESTORE, name=plain.name
+    )
+    if table == plain:
+        _require_end(table, b"\n", remedy)
+    elif not _can_unpack_table(pdf, stamp_of(table)):
+        raise FileDamaged("%(file)s: is damaged; %(advice)s", file=table, advice=remedy)
+
+
+@lru_cache(maxsize=4 * NEWEST)  # health checks ask about the same tables every few seconds
+def _can_unpack_table(pdf: Path, _stamp: str) -> bool:
+    return read_table(pdf) is not None
 
 
 def _invoice_pdf(town: Town, file: Path) -> None:

@@ -21,6 +21,7 @@ from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.new_invoice import NewInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, last_number, state_format
 from market.billing.invoicing.slot_table import EMPTY_TABLE, slots_table
+from market.billing.invoicing.table_files import COMPRESSED, PLAIN, write_table
 from market.billing.pdf.logo import logo_of
 from market.tariffs.tariff import Tariff
 from wattloom.messages import Message
@@ -131,14 +132,13 @@ def write_document(
     from market.billing.pdf.invoice_pdf import draw_invoice  # loads slowly, and readers do not need it
 
     path = pdf_of(folder, issued)
-    table = path.with_suffix(".csv")
     sent = folder / ISSUED / f"{issued.number}.json"
     if sent.exists():
         raise KeyFileError(Message("%(file)s: exists already; make the month's invoices again", file=sent))
     state_format(folder)
-    files.replace(table, slots or EMPTY_TABLE, mode=files.PRIVATE)
+    write_table(path, slots or EMPTY_TABLE)
     logo = logo_of(issued.utility, logo_folder or folder.parent)
-    files.replace(path, draw_invoice(issued, table.name, logo), mode=files.PRIVATE)
+    files.replace(path, draw_invoice(issued, path.with_suffix(PLAIN).name, logo), mode=files.PRIVATE)
     files.replace(sent, encode(issued), mode=files.PRIVATE)  # at once: readers hold no lock
     files.sync_folder(sent.parent)
     return path
@@ -149,6 +149,8 @@ def remove_unsent(folder: Path) -> None:
 
     The next invoice reuses their number, and may be for another home.
     """
-    for table in folder.glob(f"????-??/*-{last_number(folder) + 1}.csv"):  # it is written first
-        table.with_suffix(".pdf").unlink(missing_ok=True)
-        table.unlink()
+    number = last_number(folder) + 1
+    for suffix in (PLAIN, COMPRESSED):
+        for table in folder.glob(f"????-??/*-{number}{suffix}"):  # it is written first
+            table.with_name(f"{table.name.removesuffix(suffix)}.pdf").unlink(missing_ok=True)
+            table.unlink()

@@ -3,6 +3,7 @@
 import re
 import string
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, Self
@@ -11,6 +12,7 @@ from fpdf import FPDF
 from fpdf.fonts import TTFFont
 
 from market.billing.pdf.fonts import BOLD, REGULAR, Font, choose_fonts, printable
+from market.billing.pdf.prepared_fonts import add_prepared_font
 
 Colour = tuple[int, int, int]
 
@@ -49,7 +51,7 @@ class PdfDocument(FPDF):
 
     def __init__(self, language: str, text: str) -> None:
         super().__init__(format="A4")
-        self._folder = TemporaryDirectory(prefix="wattloom-fonts-")  # fpdf2 reads fonts from files only
+        self._font_files = ExitStack()
         letters = choose_fonts(OWN_LETTERS + text).letters
         self._printed = frozenset(letter for each in letters.values() for letter in each)
         self._latin = frozenset(
@@ -76,7 +78,7 @@ class PdfDocument(FPDF):
         for font in self.fonts.values():
             if isinstance(font, TTFFont):
                 font.close()
-        self._folder.cleanup()
+        self._font_files.close()
 
     def put(
         self,
@@ -244,8 +246,18 @@ class PdfDocument(FPDF):
         return self.current_font.get_text_width(text, self.font_size_pt, None)[1] / self.k
 
     def _add(self, font: Font, family: str, style: str, letters: set[str]) -> None:
-        file = Path(self._folder.name, f"{family}{style}.otf")
-        file.write_bytes(font.cut(frozenset(letters), shaped=self._printed != self._latin))
+        is_shaped = self._printed != self._latin
+        content = font.cut(frozenset(letters), shaped=is_shaped)
+        if is_shaped:
+            self._add_as_file(content, family, style)
+        else:
+            add_prepared_font(self, content, family, style)
+
+    def _add_as_file(self, content: bytes, family: str, style: str) -> None:
+        """Add a font in fpdf2's usual way, which reads only files."""
+        folder = self._font_files.enter_context(TemporaryDirectory(prefix="wattloom-fonts-"))
+        file = Path(folder, "font.otf")
+        file.write_bytes(content)
         self.add_font(family, style, file)
         added = self.fonts[family + style]
         if isinstance(added, TTFFont):

@@ -34,6 +34,7 @@ from market.billing.invoicing.numbering import (
 )
 from market.billing.invoicing.partner_documents import make_partner_document
 from market.billing.invoicing.ranges import NumberRanges
+from market.billing.invoicing.table_files import read_table
 from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
 from market.billing.vat import TREATMENTS, charged_percent
 from market.office.changes.change_log import author_of, command_user, log_action
@@ -397,5 +398,5 @@ def _write(folder: Path, new: IssuedInvoice) -> None:
     """Write a document; a reissue gets the table of slots that the first one has."""
     from market.billing.invoicing.documents import pdf_of, write_document  # as above
 
-    table = pdf_of(folder, replace(new, number=new.claim_number)).with_suffix(".csv")
-    write_document(folder, new, table.read_bytes() if table.is_file() else b"")
+    first_pdf = pdf_of(folder, replace(new, number=new.claim_number))
+    write_document(folder, new, read_table(first_pdf) or b"")

@@ -2,6 +2,7 @@
 
 import io
 import zipfile
+from collections.abc import Iterator
 from datetime import date, timedelta
 from pathlib import Path
 from typing import Final
@@ -15,6 +16,7 @@ from market.agents.forecast.before_joining import read_history
 from market.billing.bank.arrears import lines_of
 from market.billing.bank.items import Receivables
 from market.billing.invoicing import documents
+from market.billing.invoicing.table_files import read_table
 from market.billing.letters.home_reminders import reminders_of
 from market.billing.letters.reminders import pdf_of
 from market.grid.baselines import own_baseline
@@ -83,8 +85,8 @@ def export() -> Response:
         archive.writestr("README.txt", _explanation())
         for title, record in data.items():
             archive.writestr(f"{title}.json", msgspec.json.format(msgspec.json.encode(record, enc_hook=list)))
-        for title, file in _documents(portal.town.invoices, name) if sees_customer() else ():
-            archive.write(file, title)
+        for title, content in _documents(portal.town.invoices, name) if sees_customer() else ():
+            archive.writestr(title, content)
     return download(packed.getvalue(), f"{name}.zip", "application/zip")
 
 
@@ -123,12 +125,17 @@ def _erasure(portal: Portal, household: Household) -> Erasure:
     return Erasure(home=household.home, people=people, last_day=last, erased_on=erased_on)
 
 
-def _documents(folder: Path, home: str) -> list[tuple[str, Path]]:
-    """Return the files of a home's invoices and reminders, each with its name in the export."""
-    pdfs = [documents.pdf_of(folder, issued) for issued in documents.invoices_of(folder, home)]
-    found = [(f"invoices/{file.name}", file) for pdf in pdfs for file in (pdf, pdf.with_suffix(".csv"))]
-    found += [(f"reminders/{number}.pdf", pdf_of(folder, number)) for number in reminders_of(folder, home)]
-    return [(title, file) for title, file in found if file.is_file()]
+def _documents(folder: Path, home: str) -> Iterator[tuple[str, bytes]]:
+    """Yield the files of a home's invoices and reminders, each with its name in the export."""
+    for issued in documents.invoices_of(folder, home):
+        pdf = documents.pdf_of(folder, issued)
+        if pdf.is_file():
+            yield f"invoices/{pdf.name}", pdf.read_bytes()
+        if table := read_table(pdf):
+            yield f"invoices/{pdf.stem}.csv", table
+    for number in reminders_of(folder, home):
+        if (pdf := pdf_of(folder, number)).is_file():
+            yield f"reminders/{number}.pdf", pdf.read_bytes()
 
 
 def _of_home(portal: Portal, household: Household) -> dict[str, object]:

@@ -4,6 +4,7 @@ import tempfile
 from contextlib import ExitStack
 from datetime import date
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -15,6 +16,7 @@ from market.billing.bank.open_books import open_books
 from market.billing.bills.key import BillingError
 from market.billing.index import folder_stamps
 from market.billing.invoicing.numbering import InvoicesBusy, last_number
+from market.billing.invoicing.table_files import read_table
 from market.office.bank.bank_files import state_of
 from market.office.customers.lookup import customers_of
 from market.office.customers.search import customers_version
@@ -163,10 +165,11 @@ def start() -> ResponseReturnValue:
 def file(number: int, suffix: str) -> Response:
     """Return an invoice as it was sent, or its table of slots."""
     sent = sent_invoice(the_portal().town, number)
-    if sent is None or not (path := sent.pdf.with_suffix(suffix)).is_file():
+    read, media_type = (Path.read_bytes, "application/pdf") if suffix == ".pdf" else (read_table, "text/csv")
+    if sent is None or (content := read(sent.pdf)) is None:
         raise ConsoleError(gettext("There is no such invoice."), 404)
     note_visit(sent.home, CUSTOMER)
-    return download(path.read_bytes(), path.name, "application/pdf" if suffix == ".pdf" else "text/csv")
+    return download(content, sent.pdf.with_suffix(suffix).name, media_type)
 
 
 @bp.get("/office/invoices/drafts/<int:number>.pdf")

@@ -115,12 +115,12 @@ def test_only_a_month_whose_files_have_changed_is_stored_again(town, backups):
 
 def test_a_change_that_keeps_size_and_time_is_stored(town, backups, tmp_path):
     back_up(town, backups, monthly_parts=True)
-    [table] = town.invoices.glob("*/ann-1.csv")
+    [table] = town.invoices.glob("*/ann-1.csv.gz")
     before = table.stat()
-    table.write_bytes(table.read_bytes().replace(b"0", b"1"))
+    table.write_bytes(table.read_bytes()[::-1])
     os.utime(table, ns=(before.st_atime_ns, before.st_mtime_ns))
     found = unpacked(back_up(town, backups, monthly_parts=True).file, tmp_path / "copy")
-    assert found["invoices/2024-06/ann-1.csv"] == table.read_bytes()
+    assert found["invoices/2024-06/ann-1.csv.gz"] == table.read_bytes()
 
 
 def test_all_months_are_stored_again_for_another_key(town, backups, tmp_path):
@@ -194,7 +194,7 @@ def test_a_damaged_part_is_not_reused(town, backups):
     assert verify(taken.file).last_invoice == 2
 
 
-@pytest.mark.parametrize("lost_files", ["*/ann-1.csv", "*/ann-1.*", "issued/1.json"])
+@pytest.mark.parametrize("lost_files", ["*/ann-1.csv.gz", "*/ann-1.*", "issued/1.json"])
 def test_each_backup_reports_an_invoice_that_is_damaged_after_its_month_was_stored(town, backups, lost_files):
     assert back_up(town, backups, monthly_parts=True).problems == []
     for file in list(town.invoices.glob(lost_files)):

@@ -1,5 +1,7 @@
 """Invoices that need no ledger, and the text that a reader of their PDFs finds."""
 
+import csv
+import gzip
 import io
 import subprocess
 from datetime import date, timedelta
@@ -114,3 +116,9 @@ def lacking(text, *parts):
 
 def printed(issued):
     return read_pdf(draw_invoice(issued, "ann-17.csv"))
+
+
+def table_rows(file):
+    """Return the rows of a stored table of slots."""
+    with gzip.open(file, "rt", encoding="utf-8") as text:
+        return list(csv.DictReader(text))

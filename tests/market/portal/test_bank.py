@@ -1,5 +1,6 @@
 """The page Bank, its commands and the family's page, on a real ledger."""
 
+import gzip
 import io
 import json
 import re
@@ -229,3 +230,16 @@ def test_a_warning_that_a_clerk_may_override_names_its_option_only_in_the_termin
     assert "or confirm that this is cleared: --anyway" in " ".join(
         run(office, "collect-again", 1).output.split()
     )
+
+
+@pytest.mark.parametrize(("suffix", "pack"), [(".csv", bytes), (".csv.gz", gzip.compress)])
+def test_the_clerk_and_the_family_get_a_table_of_slots_as_plain_csv(office, suffix, pack):
+    table = b"slot_start,metered_kwh\n2024-04-01T00:00+02:00,0.25\n"
+    [pdf] = office.town.invoices.glob("*/ann-1.pdf")
+    pdf.with_suffix(suffix).write_bytes(pack(table))
+    download = signed_in(office, Role.STAFF).get("/office/invoices/1.csv")
+    assert download.data == table
+    assert download.mimetype == "text/csv"
+    assert download.headers["Content-Disposition"].rstrip('"').endswith("ann-1.csv")
+    export = signed_in(office, Role.HOME, "ann").post("/home/data.zip", data={"password": PASSWORD})
+    assert zipfile.ZipFile(io.BytesIO(export.data)).read("invoices/ann-1.csv") == table

@@ -1,6 +1,5 @@
 """A running market bills a meter's import and export in full, or says how much it has netted."""
 
-import csv
 import re
 from contextlib import contextmanager
 from datetime import date
@@ -29,7 +28,7 @@ from market.storage.readings.file_import import take_file
 from market.tariffs import files
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import Tariff
-from tests.market.billing.papers import printed
+from tests.market.billing.papers import printed, table_rows
 from tests.market.office.invoice_runs.support import JULY_5, office_of
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.key_forms import confirm
@@ -94,8 +93,8 @@ def street(request, tmp_path_factory):
 def test_the_invoice_and_its_table_follow_the_registers(street, home, registers_kwh, traded):
     folder = street.market.town.invoices
     issued = invoices_of(folder, home)[0]
-    [file] = folder.glob(f"*/{home}-{issued.number}.csv")
-    rows = list(csv.DictReader(file.read_text().splitlines()))
+    [file] = folder.glob(f"*/{home}-{issued.number}.csv.gz")
+    rows = table_rows(file)
     in_table = tuple(sum(Decimal(row[name]) for row in rows) for name in ("import_kwh", "export_kwh"))
     assert issued.invoice.total_cents == total_cents(*registers_kwh, **traded)
     assert (issued.metered.drawn_wh / 1_000, issued.metered.fed_in_wh / 1_000) == registers_kwh

@@ -108,13 +108,28 @@ def test_a_check_names_a_file_until_it_is_back(town, how, pattern):
 
 def test_a_backup_keeps_the_sound_ones_and_shows_the_checks_an_old_fault(town, tmp_path, monkeypatch):
     monkeypatch.setattr(contents, "NEWEST", 1)
-    sound, [file] = back_up(town, tmp_path).file, town.invoices.glob("*/ann-1.csv")
-    with harmed(file.with_suffix(".pdf"), "deleted"), harmed(file, "cut"):
+    sound, [file] = back_up(town, tmp_path).file, town.invoices.glob("*/ann-1.csv.gz")
+    with harmed(file.with_name("ann-1.pdf"), "deleted"), harmed(file, "cut"):
         assert not damaged_files(town)
         assert attempt("market backup", town.path, "--to", tmp_path, "--keep", "1").exit_code == 1
         assert sound.exists()
-        assert "ann-1.csv: is cut off" in damaged_files(town)
+        assert "ann-1.csv.gz: is damaged" in damaged_files(town)
     assert not damaged_files(town)
+
+
+@pytest.mark.parametrize("how", ["deleted", "cut"])
+def test_a_line_in_a_plain_table_ends_the_fault_of_a_lost_or_damaged_one(town, how):
+    [file] = town.invoices.glob("*/ann-1.csv.gz")
+    plain = file.with_suffix("")
+    with harmed(file, how):
+        assert "write a line into ann-1.csv that it is lost" in damaged_files(town)
+        plain.write_text("This table is lost.\n")
+        with_line = damaged_files(town)
+        plain.write_text("slot_start,metered")
+        cut_off = damaged_files(town)
+        plain.unlink()
+    assert not with_line
+    assert "ann-1.csv: is cut off" in cut_off
 
 
 @pytest.mark.parametrize("how", ["deleted", "cut"])

@@ -1,7 +1,6 @@
 """A late meter's readings stay private, and the invoices are those of a month in which none was late."""
 
 import asyncio
-import csv
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
@@ -24,6 +23,7 @@ from market.meter_files.curves.quality import Quality
 from market.service.duties.bills import bill_day
 from market.storage.proofs import latest_invoice
 from network.client import Refused
+from tests.market.billing.papers import table_rows
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.duties.support import changed
 from tests.market.service.town import FIRST, bill_of, make_town, opened, start_s
@@ -101,9 +101,9 @@ async def month_with(path, *deliveries):
         note, issued = await invoices_of(market, JULY_5)
     assert "settle again" not in note
     tables = {
-        each.home: list(csv.DictReader(file.read_text().splitlines()))
+        each.home: table_rows(file)
         for each in issued
-        for file in town.invoices.rglob(f"*{each.home}*.csv")
+        for file in town.invoices.rglob(f"*{each.home}*.csv.gz")
     }
     return Outcome(
         seen, {each.home: each for each in issued}, tables, latest_invoice(town, "ann", FIRST).off_ledger

@@ -1,6 +1,5 @@
 """Invoices as files: what homes read, what the bank gets, and what a crash leaves."""
 
-import csv
 import dataclasses
 import json
 import xml.etree.ElementTree as ET
@@ -25,6 +24,7 @@ from market.billing.pdf.invoice_pdf import draw_invoice
 from market.billing.pdf.invoice_sentences import rebate_sentences
 from market.billing.wording import Wording
 from tests.market.billing.hamlet import CUSTOMERS, DAYS, HOMES, Hamlet
+from tests.market.billing.papers import table_rows
 
 
 @pytest.fixture
@@ -77,8 +77,7 @@ async def test_after_collection_and_payout_no_home_owes_or_has_anything(hamlet, 
 async def test_the_same_exact_rebate_stands_in_pdf_csv_and_json(hamlet, tmp_path):
     ann = (await write_month(hamlet, tmp_path)).new[0].issued
     stored = json.loads((tmp_path / "issued" / "1.json").read_text())
-    with (tmp_path / ann.month / "ann-1.csv").open() as table:
-        rebate = sum(Decimal(row["rebate"]) for row in csv.DictReader(table))
+    rebate = sum(Decimal(row["rebate"]) for row in table_rows(tmp_path / ann.month / "ann-1.csv.gz"))
     drawn_wh, first_s = hamlet.metered_wh[0].ravel(), hamlet.start_s(ann.first)
     prices = hamlet.tariff.prices(range(first_s, first_s + 3_600 * drawn_wh.size, 3_600))
     by_tariff_nano = int(drawn_wh @ prices.utility)
@@ -133,7 +132,7 @@ async def test_a_home_reads_two_pages_in_its_language_and_a_row_for_each_slot(ha
     file = write_invoice(tmp_path, made.new[0], hamlet.tariff)
     assert file.read_bytes() == draw_invoice(made.new[0].issued, "ann-1.csv")
     assert file.read_bytes().count(b"/Type /Page\n") == 2
-    rows = list(csv.DictReader(file.with_suffix(".csv").read_text().splitlines()))
+    rows = table_rows(file.with_suffix(".csv.gz"))
     assert (len(rows), rows[0]["slot_start"]) == (24 * DAYS, "2026-02-01T00:00+01:00")
     bought = next(row for row in rows if float(row["from_neighbours_kwh"]))
     assert float(bought["neighbours_price"]) == pytest.approx(0.18, abs=0.001)

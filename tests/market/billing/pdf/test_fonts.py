@@ -113,3 +113,37 @@ def test_rare_characters_and_invisible_signs_do_not_stop_an_invoice(tmp_path):
     issued = named(tmp_path, "\U00020bb7田葛\U000e0100", "\u180b", "\N{ZERO WIDTH SPACE}")
     assert missing_fonts([issued]) == ""
     assert "\U00020bb7田葛" in printed(issued)
+
+
+@pytest.mark.parametrize("name", ["Ann Müller", "Łukasz Dvořák", "Ann Дмитрий 王"])
+def test_prepared_fonts_give_the_same_pixels_and_text_as_fonts_that_fpdf2_cuts(tmp_path, monkeypatch, name):
+    def pixels(pdf):
+        command = [poppler("pdftoppm"), "-gray", "-r", "150", "-"]
+        return subprocess.run(command, input=pdf, capture_output=True, check=True).stdout
+
+    issued = named(tmp_path, name)
+    draw_invoice(named(tmp_path, "Xaver Quiß"), "xaver-16.csv")
+    prepared = draw_invoice(issued, "ann-17.csv")
+    monkeypatch.setattr("market.billing.pdf.paper.add_prepared_font", PdfDocument._add_as_file)
+    usual = draw_invoice(issued, "ann-17.csv")
+    assert len(pixels(usual)) > 1_000_000
+    assert pixels(prepared) == pixels(usual)
+    assert read_pdf(prepared) == read_pdf(usual)
+
+
+def test_a_second_document_parses_no_font(monkeypatch):
+    first, _ = written("Ann")
+    monkeypatch.setattr("fpdf.fonts.TTFFont.__init__", lambda *_: pytest.fail("a font was parsed"))
+    assert "Ann" in read_pdf(first)
+    assert "Bob" in read_pdf(written("Bob")[0])
+
+
+def test_documents_that_are_open_at_once_do_not_share_their_letters():
+    with PdfDocument("en", "") as paper:
+        paper.add_page()
+        paper.put("Ann", size=12)
+        other, glyphs = written("Bob")
+        paper.put("Eva", size=12)
+        assert read_pdf(bytes(paper.output())).split() == ["Ann", "Eva"]
+    assert read_pdf(other).split() == ["Bob"]
+    assert "A" not in glyphs

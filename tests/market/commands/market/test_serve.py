@@ -21,6 +21,7 @@ from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.agenda import WAITS, Duty
 from market.storage.folder import Town
+from tests.market.billing.papers import table_rows
 from tests.market.commands.market.support import COMMANDS, DAY, LAST, ZONE, FakeClock
 from tests.market.service.by_hand import Hour, invoice_cents
 from tests.market.service.duties.invoiced_month import CUSTOMERS
@@ -209,8 +210,8 @@ def check_invoices(town, month, homes):
         home, invoice = int(each["party_id"].removeprefix("town.h")), each["invoice"]
         total_cents = invoice["net_cents"] + invoice["vat_cents"] + invoice["income_cents"]
         assert total_cents == invoice_cents(month, home, fixed_cents=8 * len(month) // 24, vat_percent=20)
-        [table] = town.path.glob(f"invoices/*/h{home}-*.csv")
-        for row, hour in zip(csv.DictReader(table.read_text().splitlines()), month, strict=True):
+        [table] = town.path.glob(f"invoices/*/h{home}-*.csv.gz")
+        for row, hour in zip(table_rows(table), month, strict=True):
             flows = [
                 Fraction(row[f"{way}_kwh"])
                 for way in ("from_utility", "from_neighbours", "to_utility", "to_neighbours")

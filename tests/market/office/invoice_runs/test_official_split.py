@@ -1,7 +1,6 @@
 """A community that bills by the official split, from its files to its invoices."""
 
 import asyncio
-import csv
 from collections import Counter, defaultdict
 from contextlib import closing
 from datetime import date
@@ -30,6 +29,7 @@ from market.storage.proofs import prove_split
 from market.storage.readings.split_import import take_split_file
 from market.storage.readings.split_months import month_qualities
 from market.tariffs.tariff import TariffError
+from tests.market.billing.papers import table_rows
 from tests.market.meter_files.splits.samples import (
     community,
     metering_data,
@@ -90,7 +90,7 @@ def test_a_community_installed_in_april_bills_its_first_quarter_and_corrects_a_d
             each for each in (*issued.invoice.charges, *issued.invoice.income) if each.unit == "kWh"
         ):
             lines[line.name.rpartition(", ")[2]] += line.quantity * 10**6
-        for row in csv.DictReader(pdf_of(town.invoices, issued).with_suffix(".csv").read_text().splitlines()):
+        for row in table_rows(pdf_of(town.invoices, issued).with_suffix(".csv.gz")):
             table[row["metering_point"]] += Decimal(row["received_kwh"] or row["given_kwh"]) * 10**6
         assert lines == table == milli_wh[issued.customer.name]
     assert run(town).invoices == []

@@ -172,7 +172,7 @@ async def test_a_reissue_moves_no_money_and_survives_a_crash(tmp_path):
         assert all(text in pdf(market, 3) for text in ("Cancellation 3", "Ann Miller", "Total -6.66 EUR"))
         assert all(text in pdf(market, 4) for text in ("Ann Millar", "ATU12345675", "replaces invoice 1 of"))
         assert "We collect" not in pdf(market, 4)
-        assert (folder / "2024-06/ann-4.csv").read_bytes() == before[folder / "2024-06/ann-1.csv"]
+        assert (folder / "2024-06/ann-4.csv.gz").read_bytes() == before[folder / "2024-06/ann-1.csv.gz"]
         assert "see number 4" in (await command(market, "reissue", "1", "--write")).stderr
         rename(market, "Ann Millar", "Anne Millar")
         assert (await command(market, "reissue", "4", "--write")).exit_code == 0

@@ -1,7 +1,6 @@
 """A utility's service fixes baselines and proves events; the money reaches read model, invoice and bank."""
 
 import asyncio
-import csv
 import re
 from datetime import date, timedelta
 from decimal import Decimal
@@ -30,6 +29,7 @@ from market.storage.clock import ReplayClock
 from market.storage.ledger import running_ledger
 from market.storage.proofs import latest_invoice, prove_bills
 from tests.chaincode.services.world import EVENING
+from tests.market.billing.papers import table_rows
 from tests.market.service.duties.grid_week import (
     CENT,
     DAYS,
@@ -85,8 +85,8 @@ async def test_earnings_are_the_same_on_ledger_read_model_invoice_table_bank_fil
             lines = [line for line in each.invoice.income if line.part == "services"]
             assert [(line.name, line.quantity, line.cents) for line in lines] == wanted[each.home]
             assert each.reconciliation.services_nano == CENT * sum(cents for *_, cents in wanted[each.home])
-            with (town.path / "invoices" / "2024-06" / f"{each.home}-{each.number}.csv").open() as file:
-                cells = [row[name] for row in csv.DictReader(file) for name in ("paid_on_ledger", "services")]
+            rows = table_rows(town.invoices / f"2024-06/{each.home}-{each.number}.csv.gz")
+            cells = [row[name] for row in rows for name in ("paid_on_ledger", "services")]
             assert sum(map(Decimal, cells)) * 10**9 == each.reconciliation.ledger_nano
             assert each.reconciliation.ledger_nano == -await balance_nano(market, each.home)
         bank = town.path / "invoices" / "bank"

@@ -1,6 +1,5 @@
 """A town under a spot tariff: prices come in time, late or never, and the service stops in between."""
 
-import csv
 import json
 import os
 import sys
@@ -20,6 +19,7 @@ from market.service.run import run
 from market.storage.agenda import WAITS, Duty, Event
 from market.tariffs.stored_prices import Origin, StoredPrices
 from network.client import Refused
+from tests.market.billing.papers import table_rows
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.duties.spot_market import EUR_PER_MWH, TARIFF, at, publish
 from tests.market.service.duties.support import june, open_on, state, town_of
@@ -126,7 +126,7 @@ async def test_an_invoice_has_one_line_with_the_weighted_mean_and_its_table_ever
     assert (line.name, line.quantity, line.price) == ("Energy, spot price", 24, None)
     assert Fraction(line.amount_nano, 10**9) == sum(prices) / 2
     assert float(line.mean_price) == pytest.approx(sum(prices) / 48)
-    rows = list(csv.DictReader((market.town.path / "invoices/2024-06/ann-1.csv").read_text().splitlines()))
+    rows = table_rows(market.town.invoices / "2024-06/ann-1.csv.gz")
     assert [(Fraction(row["spot_price"]), Fraction(row["energy_price"])) for row in rows] == [
         *zip(spot, prices, strict=True)
     ]
