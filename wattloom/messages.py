@@ -257,6 +257,11 @@ def day_and_time(at: datetime) -> Message:
     return Message("%(day)s %(time)s", day=at.date(), time=f"{at:%H:%M}")
 
 
+def day_time_and_zone(at: datetime) -> Message:
+    """Return a time for readers in several time zones, such as 2026-05-04 08:00 CEST."""
+    return joined([day_and_time(at), at.tzname()], " ")
+
+
 def year_and_month(day: date) -> Message:
     """Return the month of a day, such as 2026-05."""
     return Message("%(year)s-%(month)s", year=f"{day:%Y}", month=f"{day:%m}")

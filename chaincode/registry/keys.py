@@ -139,6 +139,11 @@ def limited_revocation(organisation: str, client_id: str) -> str:
     return keys.join("limited_revocation", organisation, client_id)
 
 
+def voting_key(organisation: str, digest: str) -> str:
+    """`voting_key/<organisation>/<digest>`: the certificate with which a public key was last enrolled."""
+    return keys.join("voting_key", organisation, digest)
+
+
 def voter(organisation: str, party_id: str) -> str:
     """`voter/<organisation>/<party>`: the voting key that was last enrolled for a party."""
     return keys.join("voter", organisation, party_id)

@@ -3,6 +3,7 @@
 Only the organisation's root CA certifies one. `chaincode.api.context.require_within_vote` limits its calls.
 """
 
+from hashlib import sha256
 from typing import Annotated
 
 from msgspec import Meta
@@ -11,7 +12,8 @@ from chaincode.api import Context, Forbidden, InvalidArgument, Record
 from chaincode.api.context import VOTER_ROLE
 from chaincode.api.records import PartyId, organisation_of
 from chaincode.registry import clients, keys, membership, origins
-from chaincode.registry.records import Binding, Certificate, Client, ClientStatus, OrganisationId
+from chaincode.registry.errors import ClientRevoked
+from chaincode.registry.records import Binding, Certificate, Client, ClientId, ClientStatus, OrganisationId
 from identity.digests import client_id
 
 
@@ -35,7 +37,7 @@ def enrol_voting_key(ctx: Context, request: VotingCertificate) -> None:
     ------
     Forbidden : a market's issuing CA has certified the caller, or the party is of another organisation
     InvalidArgument : the certificate is not this party's voting key, or the party has another role
-    CertificateRefused, ClientRevoked : the root CA has not issued it, or has revoked it
+    CertificateRefused, ClientRevoked : the root CA has not issued it, or its key was revoked or replaced
     """
     # READ
     binding = Binding(party_id=request.party_id, client_id=client_id(request.chain[0]))
@@ -59,8 +61,22 @@ def enrol_voting_key(ctx: Context, request: VotingCertificate) -> None:
     )
     if (client.party_id, client.role) != (request.party_id, VOTER_ROLE):
         raise InvalidArgument(reason=f"the certificate must be that of {request.party_id} as {VOTER_ROLE}")
+    _record_key(ctx, client, renewed=before)
     ctx.state.put(keys.voter(client.organisation, client.party_id), binding)
     ctx.emit("voting_key_enrolled", binding)
+
+
+def _record_key(ctx: Context, client: Client, *, renewed: Client | None) -> None:
+    """Remember a public key. Refuse one that was enrolled before, unless it is still active for this holder.
+
+    The command that has certified a stolen key may be repeated by mistake, and then makes a new certificate.
+    """
+    name = keys.voting_key(client.organisation, sha256(client.public_key).hexdigest())
+    earlier = ctx.state.find(name, ClientId)
+    is_renewal = renewed and renewed.public_key == client.public_key and renewed.status is ClientStatus.ACTIVE
+    if earlier and not is_renewal:
+        raise ClientRevoked(client_id=earlier.client_id)
+    ctx.state.put(name, ClientId(client_id=client.client_id))
 
 
 def list_voting_keys(ctx: Context, request: OrganisationId) -> VotingKeys:

@@ -16,7 +16,7 @@ from network.consortium.action_fields import Kind, show_value
 from network.consortium.checklist import money, read_checklist
 from network.consortium.errors import LeavingRefused
 from network.signing import sole_stoppers
-from wattloom.messages import Message, Text, day_and_time, joined, message_of, prefixed
+from wattloom.messages import Message, Text, day_time_and_zone, joined, message_of, prefixed
 
 _EXACT_MONEY = partial(show_value, Kind.MONEY)
 
@@ -145,7 +145,7 @@ def _describe_upgrade(action: actions.Upgrade, begins: datetime | None) -> list[
     if begins is None:
         start = Message("block %(height)s", height=action.from_height)
     else:
-        start = joined([day_and_time(begins), begins.tzname()], " ")
+        start = day_time_and_zone(begins)
     said = [
         Message(
             "From %(start)s on, these rules hold: %(rules)s. A node without them stops.",

@@ -34,6 +34,7 @@ from chaincode.registry.errors import UnknownOrganisation
 from identity import files
 from identity.credentials import ClientIdentity
 from network.client import Client, Description, Refused, list_all, whole
+from network.consortium.action_fields import Kind, show_value
 from network.consortium.create import ANYWHERE
 from network.consortium.errors import FolderError, ProposalMalformed
 from network.consortium.layout import NetworkFolder, NodeFolder
@@ -296,6 +297,8 @@ def _summary(proposal: Proposal) -> str:
             said.append(f"{name} sha256:{sha256(getattr(proposal.action, name)).hexdigest()}")
         elif isinstance(proposal.action, SetParameters):  # see `parameter_votes` for the values
             said += [name] if value else []
+        elif name.endswith("_nano"):
+            said.append(f"{name.removesuffix('_nano')} {show_value(Kind.MONEY, value)}")
         elif value not in (None, [], {}):
             said.append(f"{name} {value if isinstance(value, str) else msgspec.json.encode(value).decode()}")
     return " ".join(said) + (f" ({proposal.text})" if proposal.text else "")

@@ -18,13 +18,20 @@ if TYPE_CHECKING:
 Member = Annotated[str, typer.Argument(help="Organisation that leaves or has left, such as hill.")]
 
 
+def _day(typed: str) -> date:
+    try:
+        return date.fromisoformat(typed)
+    except ValueError:
+        raise typer.BadParameter("write year, month and day, such as 2027-03-31") from None
+
+
 def leave_command(
     network: Network,
     organisation: As,
     last_day: Annotated[
         date | None,
         typer.Option(
-            parser=date.fromisoformat,
+            parser=_day,
             metavar="DAY",
             help="Last day that your market delivers, such as 2027-03-31. Default: none, for --stay.",
         ),
@@ -110,6 +117,7 @@ def remove_member_command(network: Network, member: Member, organisation: As) ->
     removing.stop_trusting(folder, member)
     if gateways:
         typer.echo(f"if `gateways` in your market.toml has {', '.join(gateways)}, delete that there")
+        typer.echo("if you run `wattloom neutral`, restart it")
 
 
 def _show(found: "Checklist") -> None:
@@ -120,7 +128,10 @@ def _show(found: "Checklist") -> None:
         removed = datetime.fromtimestamp(departure.final.removed_at_s, UTC)
         typer.echo(f"final statement of {departure.organisation}, removed on {removed:%Y-%m-%d %H:%M} UTC")
         rows = [(debt.debtor, debt.creditor, str(money(debt.amount_nano))) for debt in departure.final.debts]
-        show_table(("debtor", "creditor", "amount"), rows)
+        if rows:
+            show_table(("debtor", "creditor", "amount"), rows)
+        else:
+            typer.echo("nothing was owed")
     elif not departure.is_member:
         typer.echo(f"{departure.organisation} is no member any more")
     for item in found.items:

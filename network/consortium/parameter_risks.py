@@ -86,7 +86,7 @@ RISKS: Final = (
         lambda highest: highest < USUAL_MARKET.highest_price_cap_nano_per_wh,
         Message(
             "a market whose tariff has a higher price stops opening days, and cannot bill them. "
-            "A day with a higher spot price gets the fallback price. 10000 is one cent per kWh"
+            "A day with a higher spot price gets the fallback price"
         ),
     ),
     Risk(
@@ -99,10 +99,7 @@ RISKS: Final = (
     Risk(
         ("market.exchange_nano_per_wh",),
         lambda price: price > 10 * USUAL_MARKET.exchange_nano_per_wh,
-        Message(
-            "trades between utilities soon use up their issuing limits, and stop then. 10000 is "
-            "one cent per kWh"
-        ),
+        Message("trades between utilities soon use up their issuing limits, and stop then"),
     ),
     Risk(
         ("existence.needed",),

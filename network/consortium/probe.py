@@ -13,6 +13,7 @@ import msgspec
 from chaincode.api.state import Overlay, State
 from chaincode.escrow.hold_nodes import newest_term
 from chaincode.governance.records import Seat
+from chaincode.registry.keys import former_organisation
 from network.chain.encoding import Timestamp
 from network.cometbft.rpc import RpcClient, RpcError
 from network.cometbft.survey import Survey, Surveyor, read_seats
@@ -69,6 +70,7 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     running_s : seconds since it was started
     seats, survey : the active validators, and its view of the others; only `survey_node` fills these in
     hold_nodes : the organisations that have a hold node in the newest term, likewise
+    is_removed : whether the members have removed the node's organisation, likewise
     is_disputed : whether a proposer has other results of this node's last block
     damage : what is wrong with its store's file, and the remedy; empty if nothing is
     """
@@ -84,6 +86,7 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
     seats: Sequence[Seat] = ()
     survey: Survey | None = None
     hold_nodes: Sequence[str] = ()
+    is_removed: bool = False
     is_disputed: bool = False
     damage: str = ""
 
@@ -144,11 +147,20 @@ def survey_node(node: NodeFolder, probe: Probe) -> Probe:
         with Store(node.state_path, read_only=True) as store:
             seats = read_seats(store)
             hold_nodes = _read_hold_nodes(store)
+            is_removed = _is_removed(store, probe.settings.organisation)
         with RpcClient(probe.settings.rpc_url, timeout_s=TIMEOUT_S) as rpc:
             survey = Surveyor(rpc).survey(seats, peers=probe.settings.peers, overdue_s=probe.overdue_s)
     except (RpcError, MachineFault):
         return probe
-    return msgspec.structs.replace(probe, seats=seats, survey=survey, hold_nodes=hold_nodes)
+    return msgspec.structs.replace(
+        probe, seats=seats, survey=survey, hold_nodes=hold_nodes, is_removed=is_removed
+    )
+
+
+def _is_removed(store: Store, organisation: str) -> bool:
+    with store.snapshot() as view:
+        registry = State(Overlay(StateReader(view)), "registry", read_only=True)
+        return registry.exists(former_organisation(organisation))
 
 
 def _read_hold_nodes(store: Store) -> list[str]:

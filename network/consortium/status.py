@@ -110,7 +110,9 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
     answering = [probe.settings for probe in probes if probe.answer is not None]
     validators = next(filter(None, map(active_validators, answering)), 0)
     witness = max(probes, key=_knowledge, default=None)
-    seats = witness.survey.validators if witness and witness.survey else ()
+    # A former member's node is cut off, so its view of the validators is outdated.
+    seats = witness.survey.validators if witness and witness.survey and not witness.is_removed else ()
+    members = [probe for probe in probes if not probe.is_removed]
     down = {probe.name for probe in probes if probe.answer is None}  # they have an alarm of their own
     answering_folders = [folder for folder in folders if folder.name not in down]
     risks = {warning for folder in folders for warning in plugin_warnings(folder.path)}
@@ -125,7 +127,7 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
             *(alarm for folder in answering_folders for alarm in upgrade_alarms(network, folder)),
             *_node_alarms(nodes, probes),
             *([] if all(each.signs for each in seats) else [str(describe_signing(seats))]),
-            *(alarm for probe in probes for alarm in link_alarms(probe, except_nodes=down)),
+            *(alarm for probe in members for alarm in link_alarms(probe, except_nodes=down)),
             *(alarm for folder in folders for alarm in private_data_alarms(folder)),
             *_chain_alarms(validators),
             *_runtime_alarms(network, answering_folders),
@@ -296,6 +298,8 @@ def _trouble(node: NodeStatus, probe: Probe) -> str:
     """Return the alarm text for an unhealthy node; empty if it is healthy."""
     if probe.damage:
         return probe.damage
+    if probe.is_removed:
+        return f"{node.organisation} has been removed, so it gets no further block, and serves only old ones"
     match node.state:
         case "failed":
             return f"stopped by itself: {node.reason}"

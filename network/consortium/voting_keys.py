@@ -10,13 +10,14 @@ import msgspec
 from chaincode.api.context import VOTER_ROLE
 from chaincode.api.records import split_party
 from chaincode.api.versions import VOTING_KEYS
+from chaincode.registry.errors import ClientRevoked
 from chaincode.registry.records import ClientId, OrganisationId
 from chaincode.registry.voting_keys import VotingCertificate, VotingKeys
 from identity.certificates import BACKDATE_S, Authority
 from identity.errors import IdentityRejected
 from identity.parsing import parse
 from identity.signatures import VerifyingKey
-from network.client import Client
+from network.client import Client, Refused
 from network.consortium.errors import ConsortiumError
 from network.consortium.layout import NetworkFolder
 from network.consortium.renewal import registrar_client
@@ -68,7 +69,15 @@ def certify(network: NetworkFolder, root: Authority, holder: str, public_key: st
     chain = root.certify_client(key, name, role=VOTER_ROLE, not_before_s=start_s)
     request = VotingCertificate(party_id=f"{root.organisation}.{name}", chain=list(chain))
     with registrar_client(network, root) as client:
-        client.submit("registry:enrol_voting_key", request)
+        try:
+            client.submit("registry:enrol_voting_key", request)
+        except Refused as refusal:
+            if refusal.code != ClientRevoked.code:
+                raise
+            raise ConsortiumError(
+                "--certify: this key was revoked, replaced or given to another holder; make a new key in the "
+                "browser"
+            ) from None
 
 
 def revoke(network: NetworkFolder, root: Authority, key: VotingKey) -> None:

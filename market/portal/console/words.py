@@ -182,6 +182,11 @@ def moment(at_s: int) -> str:
     return f"{with_local_day(at.date())} {at:%H:%M:%S}"
 
 
+def deadline(at_s: int) -> str:
+    """Format a time that members in other time zones read too."""
+    return f"{moment(at_s)[:-3]} {the_portal().local(at_s).tzname()}"
+
+
 def since(machine_s: int) -> str:
     """Format when a check's state began: as a date, or as an age if the market's clock is simulated."""
     town = the_portal().town
@@ -222,6 +227,6 @@ def _stated_currency() -> str:
 
 WORDS: Final = (
     *(field_text, field_label, is_binary, plain, is_party, labelled_arguments),
-    *(cents, per_kwh, count, rounded, size, moment, since),
+    *(cents, per_kwh, count, rounded, size, moment, deadline, since),
 )
 """The functions available to templates."""

@@ -10,7 +10,7 @@ from network.client import Client, list_all
 from network.consortium.governance import awaited_voters, upgrade_time_s, view_proposal
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part
-from wattloom.messages import Message, Remedy, day_and_time, join_messages
+from wattloom.messages import Message, Remedy, day_time_and_zone, join_messages
 
 PROPOSALS: Final = CheckDefinition(
     Part.LEDGER,
@@ -48,7 +48,7 @@ def find_waiting(town: Town, client: Client) -> Iterator[Waiting]:
     validators = client.evaluate("governance:read_validators", None, Validators)
 
     def shown(at_s: int) -> Message:
-        return day_and_time(local_time(at_s, town.settings.zone))
+        return day_time_and_zone(local_time(at_s, town.settings.zone))
 
     def key_of(subject: str, deadline_s: int) -> str:
         return f"{subject} {deadline_s} {'last day' if deadline_s - now_s < DAY_S else 'new'}"

@@ -71,6 +71,28 @@ def test_a_new_key_replaces_the_holders_old_one_and_a_revoked_one_never_returns(
         ledger.enrol_key(new)
 
 
+@pytest.mark.parametrize("is_revoked", [True, False])
+def test_a_key_can_be_renewed_but_never_certified_again_once_it_is_revoked_or_replaced(is_revoked):
+    ledger = Utility()
+    stolen = ledger.enrol_key(voting_key())
+
+    def certify_again(name="voter-ann"):
+        chain = ROOT.certify_client(stolen.key.public_key, name, role=VOTER_ROLE, not_before_s=T0 - DAY_S)
+        request = VotingCertificate(party_id=f"north.{name}", chain=list(chain))
+        ledger.submit(ledger.root, "registry:enrol_voting_key", request)
+
+    certify_again()
+    [renewed] = ledger.listed()
+    assert renewed != stolen.client_id
+    if is_revoked:
+        ledger.submit(ledger.root, "registry:revoke_client", ClientId(client_id=renewed))
+    else:
+        ledger.enrol_key(voting_key())
+    for name in ("voter-ann", "voter-bob"):
+        with pytest.raises(ClientRevoked):
+            certify_again(name)
+
+
 def test_a_markets_issuing_ca_cannot_make_a_voting_key():
     ledger = Utility()
     forged = voting_key(MARKET)

@@ -68,6 +68,12 @@ def test_a_refusal_speaks_in_ordinary_units(typed, words):
         parse_form("set_parameters", typed)
 
 
+@pytest.mark.parametrize("typed", ["2500,50", "20.000", "2 000"])
+def test_a_decimal_comma_or_a_thousands_separator_is_named_as_the_mistake(typed):
+    with pytest.raises(FieldRefused, match="without thousands separators, and with a decimal point"):
+        parse_form("set_issuing_limit", {"member": "hill", "limit": typed})
+
+
 def test_no_value_is_rounded_when_it_is_shown():
     assert str(show_value(Kind.MONEY, 2 * 10**15)) == "2,000,000.00"
     assert str(show_value(Kind.MONEY, 1)) == "0.000000001"

@@ -244,6 +244,8 @@ def test_a_member_is_replaced_and_removed_with_debts_and_then_gets_nothing_more(
 
     # The engines may have been deciding the next block while they were stopped.
     assert valley.height("south") <= removed_height + 1 < valley.height("north") - 3
+    [alarm] = json.loads(run("status", south.path, "--json").stdout)["alarms"]
+    assert "south has been removed" in alarm
     with administrator_client(south, "south") as own:
         assert own.evaluate("escrow:read_term", TermRef(number=1), Term).number == 1
 

@@ -37,7 +37,8 @@ async def test_arrears_have_their_age_and_leave_out_debits_that_are_on_their_way
 
 async def test_a_check_warns_while_debits_are_long_due_and_no_statement_came(office):
     def check(day):
-        [found] = check_bank(CheckMoment(office.town, start_s(day), False, None, None))
+        checks = check_bank(CheckMoment(office.town, start_s(day), False, None, None))
+        [found] = [each for each in checks if each.name == "bank_statements"]
         return found.state.value, found.sentence
 
     assert check(TODAY) == ("ok", "none is due yet")
