@@ -94,7 +94,11 @@ class Field:
                 moment = datetime.fromisoformat(typed)
                 return int(moment.replace(tzinfo=moment.tzinfo or zone).timestamp())
         except (ValueError, OverflowError):
-            if self.kind in UNITS and re.search(r"[0-9](,[0-9]|[.' ][0-9]{3})", typed):
+            if (
+                self.kind in UNITS
+                and self.kind is not Kind.COUNT
+                and re.search(r"[0-9](,[0-9]|[.' ][0-9]{3})", typed)
+            ):
                 problem = Message("write the number without thousands separators, and with a decimal point")
                 raise self.refusal(problem) from None
             raise self.refusal(Message("write %(hint)s", hint=self.hint)) from None
