@@ -251,7 +251,12 @@ def _private(home: HomeEnergy) -> Sequence[int]:
 
 def _lack(sums: Sums, to_share_wh: Sequence[int]) -> bool:
     spare = zip(to_share_wh, sums.surplus_wh, strict=True)
-    return bool(sums.rounds) and any(-energy_wh > all_wh for energy_wh, all_wh in spare)
+    return any(exceeds_surplus(sums, energy_wh, all_wh) for energy_wh, all_wh in spare)
+
+
+def exceeds_surplus(sums: Sums, to_share_wh: int, surplus_wh: int) -> bool:
+    """Tell whether a home has more to share in a slot than the whole community. Values may be arrays."""
+    return bool(sums.rounds) and -to_share_wh > surplus_wh
 
 
 def deviations(metered_wh: Sequence[int], trades: Sequence[Trade], private_wh: Sequence[int]) -> list[int]:

@@ -138,12 +138,15 @@ def sum_up_pools(
 
 def lack_spare_energy(sums: StandInSums, slots: Iterable[HomeSlot], prices: Sequence[Prices]) -> bool:
     """Tell whether a home had more energy to spare in some slot than the sums state for its whole pool."""
-    for slot, (home, price) in enumerate(zip(slots, prices, strict=True)):
-        position = pooled_position(home, pooled_trade(home, price), price)
-        terms = pools_of(sums, slot, price).terms_for(position.side)
-        if 0 < terms.spare_wh < position.spare_wh:
-            return True
-    return False
+    rows = enumerate(zip(slots, prices, strict=True))
+    return any(exceeds_pool(home, pools_of(sums, slot, price), price) for slot, (home, price) in rows)
+
+
+def exceeds_pool(home: HomeSlot, pools: Pools, price: Prices) -> bool:
+    """Tell whether a home has more to spare in a slot than its whole pool. Values may be arrays."""
+    position = pooled_position(home, pooled_trade(home, price), price)
+    spare_wh = pools.terms_for(position.side).spare_wh
+    return (spare_wh > 0) & (spare_wh < position.spare_wh)
 
 
 def estimate_pools(pools: Pools, home: HomeSlot, *, billed_wh: int, short: Shortage, price: Prices) -> Pools:

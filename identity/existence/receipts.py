@@ -10,6 +10,8 @@ place by more than 2^-200.
 """
 
 import hmac
+import sys
+from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import sha256
 from itertools import chain, zip_longest
@@ -62,7 +64,10 @@ def reading_digest(energy: Iterable[int], salt: str) -> str:
 
     The salt is 16 to 32 random bytes, in hex, known to those alone who may know the numbers.
     """
-    packed = b"".join(number.to_bytes(8, "big", signed=True) for number in energy)
+    numbers = array("q", list(energy))
+    if sys.byteorder == "little":
+        numbers.byteswap()
+    packed = numbers.tobytes()
     return sha256(_statement("energy", bytes.fromhex(salt), packed)).hexdigest()
 
 

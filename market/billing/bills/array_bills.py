@@ -13,9 +13,19 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import numpy as np
 
-from chaincode.metering.billing import Billing, HomeEnergy, parts_of, purses_nano, sums_by_meter, sums_of
+from chaincode.metering.billing import (
+    Billing,
+    HomeEnergy,
+    exceeds_surplus,
+    leave_out,
+    parts_of,
+    purses_nano,
+    sums_by_meter,
+    sums_of,
+)
 from chaincode.metering.by_meter import NO_TRADE, HomeSlot
 from chaincode.metering.firm_trades import Trade
+from chaincode.metering.pool_sums import exceeds_pool
 from chaincode.metering.prices import Prices, prices_of
 from chaincode.metering.records import GainCap, Missed, Period, Sums
 from chaincode.metering.slot_bill import SlotBill, SlotTerms, itemise
@@ -166,25 +176,46 @@ def in_blocks(homes: int, slots: int) -> Iterator[slice]:
     return (slice(first, first + step) for first in range(0, homes, step))
 
 
+def alike_blocks(period: Period, homes: Sequence[HomeEnergy]) -> Iterator[list[int]]:
+    """Divide the indices of homes into blocks that one call of the rules can bill."""
+    alike = defaultdict[tuple[GainCap | None, bool, bool], list[int]](list)
+    for row, home in enumerate(homes):
+        alike[home.gain_cap, home.official_nano_kwh is None, bool(home.private_nano)].append(row)
+    for rows in alike.values():
+        yield from (rows[block] for block in in_blocks(len(rows), period.slots))
+
+
+def left_out_homes(period: Period, sums: Sums, homes: Sequence[HomeEnergy]) -> list[bool]:
+    """Return the contract's `leave_out` of any number of homes."""
+    if not period.by_meter:
+        return [leave_out(sums, home, period) for home in homes]
+    billing, terms, _ = period_terms(period, sums)
+    surplus_wh: Operand = ExactArray(np.array(sums.surplus_wh.values))
+    found = list[bool]()
+    for block in in_blocks(len(homes), period.slots):
+        energy = map_arrays(ExactArray, stack_homes(period, homes[block], billing.prices))
+        if terms.pools is None:
+            exceeds = exceeds_surplus(sums, energy.untraded_wh(terms.price), surplus_wh)
+        else:
+            exceeds = exceeds_pool(energy, terms.pools, terms.price)
+        found += to_numpy(exceeds, (len(homes[block]), period.slots)).any(axis=1).tolist()
+    return found
+
+
 def amounts_of(period: Period, sums: Sums, homes: Sequence[HomeEnergy]) -> HomeAmounts:
     """Return what the ledger's bill asks of each home, beyond what it has paid for trades."""
     billing, terms, _ = period_terms(period, sums)
     if not period.by_meter:
         return HomeAmounts([sum(billing.costs_nano(home)) for home in homes], [False] * len(homes))
-    alike = defaultdict[tuple[GainCap | None, bool], list[int]](list)
-    for row, home in enumerate(homes):
-        alike[home.gain_cap, home.official_nano_kwh is None].append(row)
     found = HomeAmounts([0] * len(homes), [False] * len(homes))
-    for (cap, _), all_rows in alike.items():
-        for block in in_blocks(len(all_rows), period.slots):
-            rows = all_rows[block]
-            arrays = stack_homes(period, [homes[row] for row in rows], billing.prices)
-            bill = itemise_arrays(arrays, terms, cap)
-            shape = len(rows), period.slots
-            totals_nano = to_numpy(bill.total_nano, shape).tolist()
-            cut_nano = to_numpy(bill.cut_gain_nano + bill.cut_refund_nano, shape).max(axis=1).tolist()
-            for row, slots_nano, most_cut_nano in zip(rows, totals_nano, cut_nano, strict=True):
-                paid_nano = sum(trade.paid_nano for trade in homes[row].trades)
-                found.amounts_nano[row] = sum(slots_nano) - paid_nano
-                found.is_cut[row] = most_cut_nano > 0
+    for rows in alike_blocks(period, homes):
+        arrays = stack_homes(period, [homes[row] for row in rows], billing.prices)
+        bill = itemise_arrays(arrays, terms, homes[rows[0]].gain_cap)
+        shape = len(rows), period.slots
+        totals_nano = to_numpy(bill.total_nano, shape).tolist()
+        cut_nano = to_numpy(bill.cut_gain_nano + bill.cut_refund_nano, shape).max(axis=1).tolist()
+        for row, slots_nano, most_cut_nano in zip(rows, totals_nano, cut_nano, strict=True):
+            paid_nano = sum(trade.paid_nano for trade in homes[row].trades)
+            found.amounts_nano[row] = sum(slots_nano) - paid_nano
+            found.is_cut[row] = most_cut_nano > 0
     return found

@@ -1,13 +1,14 @@
 """The input of invoices: the ledger's bills, joined with the statements behind them."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
-from operator import add
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import TypeVar
 
 from chaincode.api import Int64Array
 from chaincode.api.errors import UnknownFunction
-from chaincode.metering.billing import leave_out
+from chaincode.metering.billing import HomeEnergy
 from chaincode.metering.records import (
     HomeBill,
     HomePeriod,
@@ -19,7 +20,8 @@ from chaincode.metering.records import (
     SumsRef,
     Trades,
 )
-from market.billing.bills.itemised import itemised_bills
+from market.billing.bills.array_bills import left_out_homes
+from market.billing.bills.itemised import ItemisedBills, itemise_each, itemised_bills
 from market.billing.bills.services import ServicePayment, read_served
 from market.billing.bills.statement import Statement, find_sums
 from market.endpoint import LedgerClient
@@ -29,12 +31,18 @@ from wattloom.messages import Message, Text
 PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
 """Page size of ledger queries: homes, and slots of their trades."""
 
+HOMES_AT_ONCE = 100
+"""How many homes are itemised together. A home's month takes up to 0.7 MB."""
+
+T = TypeVar("T")
+
 
 @dataclass(frozen=True, slots=True)
 class BilledPeriod:
     """A home's statement of a period, with the ledger's period, sums, trades, bill and service payments.
 
     `sums` are those that count for the invoice. If the bill names older ones, these are `older_sums`.
+    `ItemisedHomes` sets `items` and `older_items`, its bills by these sums, if it has found no mismatch.
     """
 
     statement: Statement
@@ -44,48 +52,107 @@ class BilledPeriod:
     bill: HomeBill
     served: Sequence[ServicePayment] = ()
     older_sums: Sums | None = None
+    items: ItemisedBills | None = field(default=None, compare=False, repr=False)
+    older_items: ItemisedBills | None = field(default=None, compare=False, repr=False)
+
+    def energy(self) -> HomeEnergy:
+        """Return the input of the home's bill."""
+        return self.statement.energy(self.trades)
+
+    def itemised(self) -> ItemisedBills:
+        """Return the home's bill for each slot, by `sums`."""
+        return self.items or itemised_bills(self.period, self.sums, self.energy())
 
     def late_sums_nano(self) -> int:
         """Return what the invoice adds to the bill, because the bill names older sums."""
         if self.older_sums is None:
             return 0
-        final = itemised_bills(self.period, self.sums, self.statement.energy(self.trades))
-        return int(final.cost_nano.sum()) - self.bill.amount_nano
+        return int(self.itemised().cost_nano.sum()) - self.bill.amount_nano
 
     def as_billed(self) -> "BilledPeriod":
         """Return the period by the sums that its bill names, which are all that its home may learn."""
-        return self if self.older_sums is None else replace(self, sums=self.older_sums, older_sums=None)
+        if self.older_sums is None:
+            return self
+        return replace(self, sums=self.older_sums, items=self.older_items, older_sums=None, older_items=None)
 
     def mismatch(self) -> Text:
         """Return why costs cannot be computed from the statement; empty if they can."""
-        bill, statement = self.bill, self.statement
-        if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
-            return Message(
-                "the ledger's bill is for other readings than the statement's; settle the day again"
-            )
-        if statement.two_way_wh and bill.private_digest != statement.private_digest:
-            return Message(
-                "the ledger's bill is for other registers than the statement's; settle the day again"
-            )
-        if statement.outside and bill.private_digest != statement.private_digest:
-            return Message("the ledger's bill counts the home as part of the market; settle the day again")
-        if not statement.fits(self.period):
-            return Message(
-                "the statement has not one number for each of the %(count)s slots", count=self.period.slots
-            )
-        if not self._is_within_surplus() and leave_out(self.sums, statement.energy(self.trades), self.period):
-            return Message("the ledger's sums leave out what the home had to spare; settle the day again")
-        return ""
+        return "" if self.items else mismatches([self])[0]
 
-    def _is_within_surplus(self) -> bool:
-        """Tell whether the community's surplus covers this home's feed-in, so a slower check can be skipped.
 
-        In a period that is billed by the meter, no home has more to spare than it fed in.
-        """
-        surplus_wh, metered_wh = self.sums.surplus_wh.values, self.statement.metered_wh.values
-        if not self.period.by_meter or len(surplus_wh) != len(metered_wh):
-            return False
-        return min(surplus_wh) >= 0 and min(map(add, surplus_wh, metered_wh)) >= 0
+class ItemisedHomes:
+    """Checks and itemises the periods of many homes at once, while its caller goes through them in order."""
+
+    def __init__(self, by_home: Mapping[str, Sequence[BilledPeriod]]) -> None:
+        self._by_home = by_home
+        homes = list(by_home)
+        blocks = (homes[first : first + HOMES_AT_ONCE] for first in range(0, len(homes), HOMES_AT_ONCE))
+        self._blocks = {home: block for block in blocks for home in block}
+        self._itemised = dict[str, list[BilledPeriod]]()
+
+    def periods_of(self, home: str) -> Sequence[BilledPeriod]:
+        """Return a home's periods with their `items`."""
+        if home not in self._itemised:
+            self._itemised.clear()
+            block = self._blocks[home]
+            periods = iter(_with_items([period for each in block for period in self._by_home[each]]))
+            self._itemised = {each: list(islice(periods, len(self._by_home[each]))) for each in block}
+        return self._itemised[home]
+
+
+def mismatches(billed: Sequence[BilledPeriod]) -> list[Text]:
+    """Return the `mismatch` of each of any number of periods."""
+    found = [_statement_mismatch(each) for each in billed]
+    fitting = {row: each for row, each in enumerate(billed) if not found[row]}
+    for row, is_left_out in _for_each(left_out_homes, fitting).items():
+        if is_left_out:
+            found[row] = Message(
+                "the ledger's sums leave out what the home had to spare; settle the day again"
+            )
+    return found
+
+
+def _statement_mismatch(billed: BilledPeriod) -> Text:
+    bill, statement = billed.bill, billed.statement
+    if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
+        return Message("the ledger's bill is for other readings than the statement's; settle the day again")
+    if statement.two_way_wh and bill.private_digest != statement.private_digest:
+        return Message("the ledger's bill is for other registers than the statement's; settle the day again")
+    if statement.outside and bill.private_digest != statement.private_digest:
+        return Message("the ledger's bill counts the home as part of the market; settle the day again")
+    if not statement.fits(billed.period):
+        return Message(
+            "the statement has not one number for each of the %(count)s slots", count=billed.period.slots
+        )
+    return ""
+
+
+def _with_items(billed: Sequence[BilledPeriod]) -> list[BilledPeriod]:
+    items = _usable_items(dict(enumerate(billed)))
+    older = _usable_items({row: each.as_billed() for row, each in enumerate(billed) if each.older_sums})
+    return [
+        replace(each, items=items.get(row), older_items=older.get(row)) for row, each in enumerate(billed)
+    ]
+
+
+def _usable_items(billed: Mapping[int, BilledPeriod]) -> dict[int, ItemisedBills]:
+    faults = zip(billed, mismatches(list(billed.values())), strict=True)
+    return _for_each(itemise_each, {row: billed[row] for row, fault in faults if not fault})
+
+
+def _for_each(
+    rule: Callable[[Period, Sums, Sequence[HomeEnergy]], Sequence[T]], billed: Mapping[int, BilledPeriod]
+) -> dict[int, T]:
+    """Return a rule's result for each period, from one call for all homes that have the same sums."""
+    alike = defaultdict[tuple[int, int], list[int]](list)
+    for row, each in billed.items():
+        alike[id(each.period), id(each.sums)].append(row)  # `read_billed` reads each of them once
+    found = dict[int, T]()
+    for rows in alike.values():
+        first = billed[rows[0]]
+        results = rule(first.period, first.sums, [billed[row].energy() for row in rows])
+        found.update(zip(rows, results, strict=True))
+    return found
 
 
 async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> list[BilledPeriod]:

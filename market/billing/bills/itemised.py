@@ -18,6 +18,7 @@ from chaincode.metering.sharing import NANO_KWH_PER_WH
 from chaincode.metering.slot_bill import SlotBill, rebate_nano
 from market.billing.bills.array_bills import (
     PeriodTerms,
+    alike_blocks,
     itemise_arrays,
     map_arrays,
     period_terms,
@@ -129,6 +130,13 @@ class ItemisedBills:
         arrays = (getattr(self, each.name) for each in fields(self))
         return ItemisedBills(*(np.broadcast_to(each, self.metered_wh.shape)[rows] for each in arrays))
 
+    def by_home(self) -> "list[ItemisedBills]":
+        """Return each row of the bills of many homes."""
+        arrays = (getattr(self, each.name) for each in fields(self))
+        # Prices have only one row, which all homes share.
+        rows = [each if each.ndim > 1 else [each] * len(self.metered_wh) for each in arrays]
+        return list(map(ItemisedBills, *rows))
+
     @classmethod
     def joined(cls, periods: "Sequence[ItemisedBills]") -> "ItemisedBills":
         """Concatenate the slots of several periods."""
@@ -153,13 +161,27 @@ class _TradedWh(NamedTuple):
 
 def itemised_bills(period: Period, sums: Sums, home: HomeEnergy) -> ItemisedBills:
     """Itemise a home's bill for each slot, under the rules that opened the period."""
+    return itemise_each(period, sums, [home])[0]
+
+
+def itemise_each(period: Period, sums: Sums, homes: Sequence[HomeEnergy]) -> list[ItemisedBills]:
+    """Return `itemised_bills` of any number of homes. A hundred take little longer than one."""
     common = period_terms(period, sums)
-    energy = map_arrays(lambda rows: rows[0], stack_homes(period, [home], common.billing.prices))
-    paid_nano = np.array([trade.paid_nano for trade in home.trades], dtype=np.int64)
     if not period.by_meter:
-        return _under_rules_1(common, home, energy, paid_nano)
-    has_private_price = bool(home.private_nano)
-    return itemise_homes(common, energy, paid_nano, cap=home.gain_cap, has_private_price=has_private_price)
+        return [_under_rules_1(common, home) for home in homes]
+    found = dict[int, ItemisedBills]()
+    for rows in alike_blocks(period, homes):
+        block = [homes[row] for row in rows]
+        energy = stack_homes(period, block, common.billing.prices)
+        paid_nano = np.array([_paid_nano(home) for home in block], dtype=np.int64)
+        cap, has_private_price = block[0].gain_cap, bool(block[0].private_nano)
+        bills = itemise_homes(common, energy, paid_nano, cap=cap, has_private_price=has_private_price)
+        found.update(zip(rows, bills.by_home(), strict=True))
+    return [found[row] for row in range(len(homes))]
+
+
+def _paid_nano(home: HomeEnergy) -> list[int]:
+    return [trade.paid_nano for trade in home.trades]
 
 
 def itemise_homes(
@@ -201,7 +223,11 @@ def itemise_homes(
     )
 
 
-def _under_rules_1(common: PeriodTerms, home: HomeEnergy, energy: HomeSlot, paid_nano: Ints) -> ItemisedBills:
+def _under_rules_1(common: PeriodTerms, home: HomeEnergy) -> ItemisedBills:
+    energy = map_arrays(
+        lambda rows: rows[0], stack_homes(common.billing.period, [home], common.billing.prices)
+    )
+    paid_nano = np.array(_paid_nano(home), dtype=np.int64)
     nothing = np.zeros_like(paid_nano)
     metered_wh = np.asarray(energy.metered_wh)
     private_wh = nothing + energy.private.energy_wh

@@ -9,7 +9,7 @@ from dataclasses import replace
 import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.itemised import ItemisedBills, itemised_bills
+from market.billing.bills.itemised import ItemisedBills
 from market.local_time import Bools, Ints
 from market.tariffs.tariff import SlotPrices, Tariff
 
@@ -17,7 +17,7 @@ from market.tariffs.tariff import SlotPrices, Tariff
 def own_bills(billed: BilledPeriod, own: Tariff) -> ItemisedBills:
     """Itemise a period's bill by the home's own tariff. May raise `NoPrice`."""
     period, statement = billed.period, billed.statement
-    slots = itemised_bills(period, billed.sums, statement.energy(billed.trades))
+    slots = billed.itemised()
     if period.sharing is None:  # no market opens such a period, and it states no fee
         return slots
     metered_wh = np.array(statement.metered_wh.values, dtype=np.int64)

@@ -6,7 +6,7 @@ from datetime import date
 import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.itemised import ItemisedBills, itemised_bills
+from market.billing.bills.itemised import ItemisedBills
 from market.billing.bills.own_bills import own_bills
 from market.billing.bills.proof import BillProof, ProofInvalid, examine_proof
 from market.billing.invoicing.home_month import delivered_of, with_registers
@@ -53,7 +53,7 @@ class ProvenDay:
     def ledger_slots(self) -> ItemisedBills:
         """Return the energy and money of each slot, as the ledger has billed them."""
         billed = self.billed
-        return itemised_bills(billed.period, billed.sums, billed.statement.energy(billed.trades))
+        return billed.itemised()
 
     def on_invoice(self, *, self_billed: bool) -> InvoiceShare:
         """Return what the day adds to the invoice, with VAT and fixed charges."""

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.api.versions import HOMES_READ_OWN_SUMS, SUMS_WITHIN_TRADES
-from chaincode.metering.billing import Billing, leave_out
+from chaincode.metering.billing import Billing
 from chaincode.metering.errors import AmountTooLarge
 from chaincode.metering.records import (
     MAX_COPIES,
@@ -25,7 +25,7 @@ from chaincode.metering.records import (
     Sums,
     SumsRef,
 )
-from market.billing.bills.array_bills import amounts_of
+from market.billing.bills.array_bills import amounts_of, left_out_homes
 from market.billing.bills.billed import read_trades
 from market.billing.bills.key import BillingError
 from market.billing.bills.move_refunds import MoveRefunds
@@ -117,7 +117,8 @@ async def settle(
     else:
         asked = SumsRef(organisation=ref.organisation, slot_start_s=ref.slot_start_s, version=sums_version)
         sums = await client.evaluate("metering:read_sums", asked, whole(Sums))
-        rows = [row for row, home in enumerate(energy) if not leave_out(sums, home, period)]
+        is_left_out = left_out_homes(period, sums, energy)
+        rows = [row for row in range(len(energy)) if not is_left_out[row]]
         statements = [statements[row] for row in rows]
         energy = [energy[row] for row in rows]
     if cap := await read_gain_cap(client, ref):

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from chaincode.metering.billing import counted_as_missed
 from market.billing.bills.array_bills import sum_up_homes
-from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.billed import BilledPeriod, mismatches
 from market.billing.customers import Customer
 from market.billing.invoicing.home_month import DayFigures
 from market.local_time import local_time
@@ -83,7 +83,8 @@ def _version(billed: BilledPeriod) -> int:
 def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[Text]:
     if missing := sorted(expected - {each.statement.home for each in billed}):
         yield Message("no bill of %(homes)s: bring the readings, and settle again", homes=", ".join(missing))
-    if unusable := [each.statement.home for each in billed if each.mismatch()]:
+    faults = zip(billed, mismatches(billed), strict=True)
+    if unusable := [each.statement.home for each, fault in faults if fault]:
         yield Message(
             "the statements of %(homes)s do not fit the ledger's bills: settle again",
             homes=", ".join(unusable),
@@ -95,7 +96,7 @@ def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[Text]
             "%(homes)s are billed by older sums than the others: settle again with all homes",
             homes=", ".join(late),
         )
-    homes = [each.statement.energy(each.trades) for each in billed]
+    homes = [each.energy() for each in billed]
     recomputed = sum_up_homes(newest.period, homes, counted_as_missed(newest.sums))
     if not late and recomputed != replace(newest.sums, joint=UNSET):  # the ledger has checked that part
         billed_kwh, told_kwh = (sum(each.surplus_wh) / WH_PER_KWH for each in (newest.sums, recomputed))

@@ -206,7 +206,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod], own: Tariff | Non
     ------
     NoPrice : the tariff does not cover the month
     """
-    figures = [itemised_bills(each.period, each.sums, each.statement.energy(each.trades)) for each in billed]
+    figures = [each.itemised() for each in billed]
     on_ledger = ItemisedBills.joined(figures)
     first = billed[0].period
     starts = np.concatenate(
@@ -459,9 +459,7 @@ def with_changed_invoice(month: HomeMonth, invoice: Invoice, step: str) -> HomeM
 def _faults(tariff: Tariff, billed: BilledPeriod, slots: ItemisedBills, expected: Ints) -> Iterator[Message]:
     """Yield the inconsistencies between a period's bill, its statement and the tariff's prices."""
     day = local_time(billed.period.slot_start_s, tariff.zone).date()
-    as_billed = slots
-    if billed.older_sums is not None:
-        as_billed = itemised_bills(billed.period, billed.older_sums, billed.statement.energy(billed.trades))
+    as_billed = slots if billed.older_sums is None else billed.as_billed().itemised()
     cost_nano = int(as_billed.cost_nano.sum())
     if billed.bill.amount_nano != cost_nano:
         yield Message(

@@ -19,7 +19,7 @@ from msgspec.structs import replace as change
 
 from chaincode.accounts.records import Account
 from market.billing.bank.rules import due_date
-from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.billed import BilledPeriod, ItemisedHomes
 from market.billing.customers import Customer, Customers
 from market.billing.invoicing.balance import MonthBalance, find_imbalances, sum_up
 from market.billing.invoicing.corrections import (
@@ -203,10 +203,14 @@ class Issuer:
         meters = self._split_meters(month, by_home, held or {})
         if self._terms.span("", month.first, None)[1] <= self._through:  # report a meter that nobody pays for
             wrong |= {each: meters.obstacles[each] for each in month.other_meters if each in meters.obstacles}
+        homes = sorted(home for home in by_home if home not in without and home not in month.other_meters)
+        itemised = ItemisedHomes({home: by_home[home] for home in homes})
 
         def price(home: str, before: InvoicedMonth | None, late: LateMonth | None) -> HomeMonth | list[Text]:
             customer = self._customers.homes.get(home)
-            found = (held or {}).get(home) or bill_home(month, home, customer, by_home[home], before)
+            found = (held or {}).get(home) or bill_home(
+                month, home, customer, itemised.periods_of(home), before
+            )
             if isinstance(found, HomeMonth):
                 found = meters.added_to(
                     home, with_late_readings(month.tariff_of(customer), found, late) if late else found
@@ -219,9 +223,7 @@ class Issuer:
                 else found
             )
 
-        for home in sorted(
-            home for home in by_home if home not in without and home not in month.other_meters
-        ):
+        for home in homes:
             before = standing_of(self.sent[home], month.first)
             span = self._span(home, month.first)
             self._issue_corrections(home, through=months_later(month.first, -1))

@@ -11,7 +11,6 @@ import msgspec
 import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.itemised import itemised_bills
 from market.billing.bills.services import lines_of
 from market.billing.invoicing.home_month import HomeMonth, reconcile
 from market.tariffs.invoice_lines import make_invoice
@@ -29,8 +28,7 @@ def with_late_prices(
     is_changed = (drawn != 0) | (fed_in != 0)
     if not is_changed.any():
         return month
-    days_billed = [itemised_bills(day.period, day.sums, day.statement.energy(day.trades)) for day in billed]
-    shared_wh = np.concatenate([day.shared_wh for day in days_billed])
+    shared_wh = np.concatenate([day.itemised().shared_wh for day in billed])
     shared_nano = np.where(before.neighbours_wh == 0, 0, shared_wh * np.where(shared_wh > 0, drawn, fed_in))
     added_nano = before.from_utility_wh * drawn - before.fed_in_wh * fed_in + shared_nano
     delivered = replace(before, neighbours_nano=before.neighbours_nano + shared_nano)

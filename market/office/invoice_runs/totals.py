@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
-from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.billed import BilledPeriod, ItemisedHomes
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
 from market.billing.invoicing.earlier_rounding import rounded_as_invoiced
@@ -51,9 +51,11 @@ def month_totals(town: Town, month: Month, customers: Customers, homes: Collecti
         if isinstance(found, HomeMonth) and weights:
             found = rounded_as_invoiced(town.invoices, min(weights), month.first, found)
         meters.split(month, meter, found, days, customers.homes.get(meter))
-    for home in (customers.homes.keys() & homes) - month.other_meters.keys():
+    payers = sorted((customers.homes.keys() & homes) - month.other_meters.keys())
+    itemised = ItemisedHomes({home: periods[home] for home in payers})
+    for home in payers:
         customer = vat_status(customers.homes[home], month.first, None)
-        found = bill_home(month, home, customer, periods[home], None)
+        found = bill_home(month, home, customer, itemised.periods_of(home), None)
         if isinstance(found, HomeMonth):
             found = meters.added_to(home, found)
         if isinstance(found, HomeMonth):

@@ -3,23 +3,23 @@
 import hashlib
 import json
 from dataclasses import fields
+from itertools import product
 
-import numpy as np
 import pytest
 
 from chaincode.api.records import encode
 from chaincode.auction.records import MAX_ORDER_WH, MAX_PRICE
-from chaincode.metering.billing import Billing, sums_of
+from chaincode.metering.billing import NO_TRADE, Billing, HomeEnergy, leave_out, sums_of
 from chaincode.metering.prices import prices_of
 from market.billing.bills.array_bills import (
     VALUES_AT_ONCE,
     amounts_of,
     in_blocks,
-    period_terms,
+    left_out_homes,
     stack_homes,
     sum_up_arrays,
 )
-from market.billing.bills.itemised import itemise_homes, itemised_bills
+from market.billing.bills.itemised import itemise_each, itemised_bills
 from tests.market.billing.bills.random_days import KINDS, random_day
 
 BY_METER = [kind for kind in KINDS if kind != "rules 1"]
@@ -98,20 +98,29 @@ def test_all_homes_at_once_get_the_sums_and_amounts_of_single_homes(kind, size):
         ]
 
 
+@pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("kind", BY_METER)
-def test_a_homes_whole_wh_do_not_depend_on_the_homes_that_are_itemised_with_it(kind):
-    period, homes, _, sums = random_day(kind, 3)
-    common = period_terms(period, sums)
-    paid_nano = np.array([[trade.paid_nano for trade in home.trades] for home in homes])
-    arrays = stack_homes(period, homes, common.billing.prices)
-    together = itemise_homes(common, arrays, paid_nano, cap=homes[0].gain_cap)
-    for row, home in enumerate(homes):
-        alone = itemised_bills(period, sums, home)
-        for name in (field.name for field in fields(alone) if field.name.endswith("_wh")):
-            expected = getattr(alone, name)
-            assert (
-                np.broadcast_to(getattr(together, name), paid_nano.shape)[row].tolist() == expected.tolist()
-            )
+def test_a_homes_items_do_not_depend_on_the_homes_that_are_itemised_with_it(kind, size):
+    for seed in range(3):
+        period, homes, _, sums = random_day(kind, seed, **SIZES[size])
+        # The rules skip whole steps for a home that has no trades, but only while it is alone.
+        homes = [*homes, HomeEnergy("town.idle", homes[0].metered_wh, [NO_TRADE] * period.slots)]
+        for home, together in zip(homes, itemise_each(period, sums, homes), strict=True):
+            alone = itemised_bills(period, sums, home)
+            for name in (field.name for field in fields(alone)):
+                assert getattr(together, name).tolist() == getattr(alone, name).tolist(), name
+
+
+def test_homes_that_the_sums_leave_out_are_found_as_by_the_contract():
+    found_with_pools = set()
+    for kind, seed in product(BY_METER, range(10)):
+        period, homes, _, sums = random_day(kind, seed)
+        larger = [home._replace(metered_wh=[wh * 50 for wh in home.metered_wh]) for home in homes]
+        expected = [leave_out(sums, home, period) for home in larger]
+        assert left_out_homes(period, sums, [*homes, *larger]) == [False] * len(homes) + expected
+        if any(expected):
+            found_with_pools.add(bool(sums.stand_ins))
+    assert found_with_pools == {False, True}
 
 
 @pytest.mark.parametrize("size", SIZES)
