@@ -204,6 +204,21 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
         vars(changed).update(vars(other))
         return changed
 
+    def terms_on(self, days: Sequence[date]) -> list[object]:
+        """Return its fields and all that is attached to it, for some days. May raise `TariffError`.
+
+        Admissions grow with each day that a market opens, so only their values on these days are included.
+        """
+        admissions = map(self.admission_on, days)
+        attached = vars(self) | {"_admissions": [each and each.undated() for each in admissions]}
+        if self.spot_prices is not None:
+            attached["_spot_prices"] = [self.spot_prices.of_day(day) for day in days]
+        named = [
+            (msgspec.structs.replace(each, outside=UNSET), [each.shares_on(day) for day in days])
+            for each in self.tariffs or ()
+        ]
+        return [msgspec.structs.asdict(self) | {"tariffs": named}, attached]
+
     def _with(self, **attached: object) -> "Tariff":
         changed = copy(self)
         vars(changed).update(vars(self) | attached)

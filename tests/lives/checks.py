@@ -153,6 +153,12 @@ def _wrong_amounts(found, right, but=()):
     ]
 
 
+def skipped_months(life):
+    """An invoice run that skips unchanged months has the same result as one that computes them."""
+    differences = life.market.skipping.differences
+    require(not differences, "skipped_months", "; ".join(differences))
+
+
 def access(life):
     """Whoever has lost access stays out."""
     removed = sorted(life.removed_residents)
@@ -162,4 +168,14 @@ def access(life):
                 require(not sees_home(app, name), "access", f"{name} was removed, but sees the home")
 
 
-AFTER_EACH_STEP = (documents, bank_files, home_prices, readings, accounts, control_sums, amounts, access)
+AFTER_EACH_STEP = (
+    documents,
+    bank_files,
+    home_prices,
+    readings,
+    accounts,
+    control_sums,
+    amounts,
+    skipped_months,
+    access,
+)

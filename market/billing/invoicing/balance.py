@@ -1,7 +1,7 @@
 """The balance of a community's month: purchases from neighbours must equal sales, in energy and money."""
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
@@ -13,8 +13,8 @@ from market.billing.bills.array_bills import sum_up_homes
 from market.billing.bills.billed import BilledPeriod, mismatches
 from market.billing.customers import Customer
 from market.billing.invoicing.home_month import DayFigures
-from market.local_time import local_time
-from market.tariffs.tariff import Tariff
+from market.billing.invoicing.months import Month
+from market.billing.invoicing.unchanged import MonthHashes, PassedChecks
 from market.units import WH_PER_KWH
 from wattloom.messages import Message, Text, figure
 
@@ -50,29 +50,27 @@ def sum_up(homes: Iterable[Sequence[DayFigures]]) -> MonthBalance:
 
 
 def find_imbalances(
-    tariff: Tariff,
-    billed: Iterable[BilledPeriod],
-    homes: Mapping[str, Customer],
-    by_tariff: Mapping[str, Container[date]] | None = None,
+    month: Month, homes: Mapping[str, Customer], hashes: MonthHashes, checks: PassedChecks
 ) -> dict[date, list[Text]]:
     """Return the imbalances by the first day of each period, with the meters that cause them.
 
-    Parameters
-    ----------
-    billed : the periods of all homes
-    homes : by their names in readings
-    by_tariff : each home's days that are invoiced without a bill, because the ledger has closed them
+    `homes` are those that need a bill, except on the days that are invoiced by the tariff.
     """
     by_period: dict[int, list[BilledPeriod]] = defaultdict(list)
-    for period in billed:
+    for period in month.billed:
         by_period[period.period.slot_start_s].append(period)
     found = {}
     for start_s, periods in sorted(by_period.items()):
-        day = local_time(start_s, tariff.zone).date()
+        day = month.day(start_s)
         expected = {name for name, home in homes.items() if home.is_there(day)}
-        expected -= {name for name, days in (by_tariff or {}).items() if day in days}
+        expected -= {name for name, days in month.by_tariff.items() if day in days}
+        arguments = hashes.of_periods(periods), sorted(expected)
+        if checks.skips(arguments):
+            continue
         if sentences := list(_check(periods, expected)):
             found[day] = sentences
+        else:
+            checks.add(arguments)
     return found
 
 

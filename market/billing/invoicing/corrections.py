@@ -76,6 +76,12 @@ class InvoicedMonth:
         back = {name: getattr(difference, name) - getattr(whole, name) for name in (*TOTALS, "ledger_nano")}
         return [whole, replace(whole_of(self.latest), trades=trades_less(UNSET, *self._trades), **back)]
 
+    def matches(self, now: HomeMonth) -> bool:
+        """Tell whether the month's new figures leave nothing to correct or to carry forward."""
+        difference = self.difference_to(now)
+        is_changed = self.is_changed_by(difference) or has_amounts(difference) or difference.ledger_nano
+        return not is_changed and not is_taxed_otherwise(self.latest.invoice, now.invoice)
+
     def is_changed_by(self, difference: Difference) -> bool:
         """Tell whether a difference amounts to at least a cent, or changes the home's meter readings."""
         before, after = ([(day.day, day.reading) for day in days] for days in (self.days, difference.days))

@@ -64,6 +64,7 @@ from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.billing.invoicing.shared_fees import FeeShares, member_days, with_same_shares
 from market.billing.invoicing.split_invoice import metered_by_split
 from market.billing.invoicing.terms import InvoiceTerms
+from market.billing.invoicing.unchanged import MonthHashes, PassedChecks, fingerprint, without_balance
 from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.vat import charged_percent, credited_percent, is_taxed_otherwise
 from market.tariffs.choices import chosen
@@ -122,6 +123,7 @@ class Issuer:
     ranges : gives documents their printed numbers
     credit_rule : which credits are settled as one amount; without it, only the accounts decide
     dated_on : the date that the documents bear in place of `today`
+    checks : tells which months of a home need not be priced again, and gets those for the next run
 
     Attributes
     ----------
@@ -148,6 +150,7 @@ class Issuer:
         ranges: NumberRanges | None = None,
         credit_rule: CreditRule | None = None,
         dated_on: date | None = None,
+        checks: PassedChecks | None = None,
     ) -> None:
         self.new: list[NewInvoice] = []
         self.sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
@@ -177,6 +180,8 @@ class Issuer:
         self._credit_rule = credit_rule
         self._last_stored = self._number
         self._dated_on = dated_on
+        self.checks = checks or PassedChecks()
+        self._inputs = dict[tuple[str, date], str]()  # the hashes of the months that later runs may skip
 
     def add(
         self, month: Month, *, without: Container[str] = (), held: Mapping[str, list[Text]] | None = None
@@ -198,19 +203,21 @@ class Issuer:
             by_home.setdefault(billed.statement.home, []).append(billed)
         count = len(self.new)
         wrong = dict[str, list[Text]]()
-        days = list[Sequence[DayFigures]]()
+        held = held or {}
         shares = FeeShares.of(month, self._customers.homes, self.sent)
-        meters = self._split_meters(month, by_home, held or {})
+        meters = self._split_meters(month, by_home, held)
         if self._terms.span("", month.first, None)[1] <= self._through:  # report a meter that nobody pays for
             wrong |= {each: meters.obstacles[each] for each in month.other_meters if each in meters.obstacles}
         homes = sorted(home for home in by_home if home not in without and home not in month.other_meters)
-        itemised = ItemisedHomes({home: by_home[home] for home in homes})
+        hashes = MonthHashes(month)
+        unheld = {home: by_home[home] for home in homes if home not in held}
+        unchanged = self._find_unchanged(month, hashes, unheld, shares, meters)
+        days: list[Sequence[DayFigures]] = [each.days for each in unchanged.values()]
+        itemised = ItemisedHomes({home: by_home[home] for home in homes if home not in unchanged})
 
         def price(home: str, before: InvoicedMonth | None, late: LateMonth | None) -> HomeMonth | list[Text]:
             customer = self._customers.homes.get(home)
-            found = (held or {}).get(home) or bill_home(
-                month, home, customer, itemised.periods_of(home), before
-            )
+            found = held.get(home) or bill_home(month, home, customer, itemised.periods_of(home), before)
             if isinstance(found, HomeMonth):
                 found = meters.added_to(
                     home, with_late_readings(month.tariff_of(customer), found, late) if late else found
@@ -234,7 +241,7 @@ class Issuer:
             if before is None and span[1] > self._through and home in self._customers.homes:
                 self._ask_instalment(home, month)
                 continue
-            found = price(home, before, late) if has_turn else []
+            found = price(home, before, late) if has_turn and home not in unchanged else []
             if isinstance(found, HomeMonth):
                 days.append(found.days)
                 if before is None:
@@ -251,9 +258,41 @@ class Issuer:
             if month.first == span[1]:
                 self._close(home, span)
         # A held home has its own reason, and may lack bills although its readings have arrived.
-        expected = {home: each for home, each in self._customers.homes.items() if home not in (held or {})}
-        imbalances = find_imbalances(month.tariff, month.billed, expected, month.by_tariff)
+        expected = {home: each for home, each in self._customers.homes.items() if home not in held}
+        imbalances = find_imbalances(month, expected, hashes, self.checks)
         return MonthOfInvoices(self.new[count:], wrong, imbalances, sum_up(days))
+
+    def _find_unchanged(
+        self,
+        month: Month,
+        hashes: MonthHashes,
+        by_home: Mapping[str, Sequence[BilledPeriod]],
+        shares: FeeShares,
+        meters: MeterShares,
+    ) -> dict[str, InvoicedMonth]:
+        """Hash the homes' inputs, and return the invoices that an earlier run has found to match them."""
+        if hashes.common is None or month.by_split is not None:  # a split is priced while it is read
+            return {}
+        unchanged = {}
+        for home, periods in by_home.items():
+            customer = self._customers.homes.get(home)
+            # Each run reviews a late correction, and looks for earnings in the account of a former home.
+            if customer is None or home in month.late or self._has_left(home, month.first):
+                continue
+            own = customer, hashes.of_periods(periods), shares.lines.get(home), meters.of_home(home)
+            inputs = self._inputs[home, month.first] = fingerprint(
+                hashes.common, self._customers.utility, own
+            )
+            before = standing_of(self.sent[home], month.first)
+            if before and self.checks.skips(inputs, without_balance(before)):
+                unchanged[home] = before
+        return unchanged
+
+    def _note_if_matching(self, home: str, first: date, figures: HomeMonth) -> None:
+        inputs = self._inputs.get((home, first))
+        invoiced = standing_of(self.sent[home], first)
+        if inputs and invoiced and invoiced.matches(figures):
+            self.checks.add(inputs, without_balance(invoiced))
 
     def _review(
         self,
@@ -373,6 +412,8 @@ class Issuer:
                     MonthFigures.of(month, self._customers.homes[home], figures) if is_change else None,
                 )
             )
+        else:
+            self._note_if_matching(home, month.first, figures)
 
     def _issue_corrections(self, home: str, *, through: date = date.max) -> None:
         """Issue one correction for each invoice that ends by the month `through`, or several if VAT differs.
@@ -405,11 +446,13 @@ class Issuer:
         before = standing_of(self.sent[home], first)
         return vat_status(self._customers.homes[home], first, before.latest.customer if before else None)
 
+    def _has_left(self, home: str, first: date) -> bool:
+        until = self._customers.homes[home].until
+        return until is not None and until < months_later(first, 1)
+
     def _has_rest(self, home: str, first: date, figures: HomeMonth) -> bool:
         """Tell whether a home has left by this month and has remaining earnings that can be paid out."""
-        until = self._customers.homes[home].until
-        has_left = until is not None and until < months_later(first, 1)
-        if not has_left or not self.sent[home][-1].payment.left_nano:
+        if not self._has_left(home, first) or not self.sent[home][-1].payment.left_nano:
             return False
         is_whole = self._is_whole(home, self.sent[home][-1], (), figures.open_nano)
         payment = self._payment(home, figures.party_id, 0, 0, open_nano=figures.open_nano, is_whole=is_whole)
@@ -475,6 +518,8 @@ class Issuer:
         due_on = due_date(draft.utility, draft.customer, self._today, payment.due_cents)
         document = change(draft, payment=payment, due_on=due_on, differences=tuple(differences))
         self._add(document, months, [*changes, *deducted])
+        for month, own_figures in zip(months, figures, strict=True):
+            self._note_if_matching(home, month.first, own_figures)
         self._open_nano[home][months[0].first] = open_nano
         if payment.ledger_nano < 0 and (account := self._accounts.get(draft.party_id)):
             # So that a later month cannot pay it out again.

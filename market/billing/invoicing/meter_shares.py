@@ -6,7 +6,7 @@ divided in that proportion, so the shares add up to the line exactly.
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from datetime import date
 from decimal import Decimal
 from fractions import Fraction
@@ -103,6 +103,11 @@ class MeterShares:
                 fed_in_wh=round(sum(_fed_in_wh(day) * part for day, part in days)),
             )
             self.meters[home].append(share)
+
+    def of_home(self, home: str) -> list[object]:
+        """Return all that it holds for one home."""
+        parts = (getattr(self, each.name) for each in fields(self))
+        return [part.get(home) for part in parts if isinstance(part, dict)]
 
     def added_to(self, home: str, month: HomeMonth) -> HomeMonth | list[Text]:
         """Return a home's month with its shares, or the reasons why they are not known yet."""

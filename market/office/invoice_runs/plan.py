@@ -27,6 +27,7 @@ from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import days_of, months_later
 from market.billing.invoicing.numbering import LOST, last_lost
 from market.billing.invoicing.ranges import NumberRanges
+from market.billing.invoicing.unchanged import PassedChecks
 from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.pdf.logo import logo_warnings
 from market.billing.pdf.particulars import missing_particulars
@@ -49,6 +50,7 @@ from market.office.invoice_runs.months import (
     read_month,
 )
 from market.office.invoice_runs.old_records import old_records_warning
+from market.office.invoice_runs.passed_checks import load_passed_checks
 from market.office.invoice_runs.refunds import propose_refunds
 from market.office.invoice_runs.report import Document, Held, Pending, RunReport, last_run
 from market.office.invoice_runs.scope import RunScope, choose_months
@@ -79,6 +81,7 @@ class RunPlan:
     ----------
     late : each open late correction that it has looked at, as it is stored and as it stands after the run
     late_months : the months that it has looked at only for those
+    checks : what the next run need not check again, once these invoices are written
     """
 
     run: RunReport
@@ -89,6 +92,7 @@ class RunPlan:
     void: list[VoidBill] = field(default_factory=list)
     late: list[tuple[LateCorrection, LateCorrection]] = field(default_factory=list)
     late_months: set[date] = field(default_factory=set)
+    checks: PassedChecks = field(default_factory=PassedChecks)
 
 
 async def make_plan(
@@ -162,6 +166,7 @@ async def _make_issuer(
         ranges=await asyncio.to_thread(NumberRanges, folder, customers.utility),
         credit_rule=_credit_rule(office, accounts),
         dated_on=require_year_end(folder, office.today) if office.at_year_end else None,
+        checks=await asyncio.to_thread(load_passed_checks, office.town, scope.gap),
     )
 
 
@@ -377,7 +382,7 @@ class _Planner:
         unfinished = {each.month for each in uninvoiced} | {each.month for each in run.small}
         run.open_months.extend(sorted(unfinished | issuer.waiting_months))
         run = replace(run, invoiced_later=len(issuer.invoiced_later))
-        return dataclasses.replace(plan, run=run)
+        return dataclasses.replace(plan, run=run, checks=issuer.checks)
 
     async def _state_balances(self, terms: AccountTerms) -> None:
         """Give each new document the balance of its account."""

@@ -31,6 +31,7 @@ from market.office.invoice_runs.changed_months import note_invoiced
 from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.months import InvoiceRunContext, read_known_accounts
 from market.office.invoice_runs.old_records import note_last_invoice
+from market.office.invoice_runs.passed_checks import save_passed_checks
 from market.office.invoice_runs.plan import Progress, make_plan, price_late_corrections
 from market.office.invoice_runs.report import CHANGED, RunReport, keep_run, last_change, last_run
 from market.office.invoice_runs.single_documents import finish_reissue
@@ -215,6 +216,7 @@ async def write_run(
         run.add_warning(*(one.message for each in listed if each.name in names for one in each.notices))
         keep_run(town, run)
         await asyncio.to_thread(note_invoiced, town, office.records, run.through)
+        save_passed_checks(town, plan.checks)
         if plan.new:
             forget_drafts(town)
         if last_change(town) == change:

@@ -12,12 +12,13 @@ from distributed import Client, Future, Security
 
 from market.service.computing import tls_errors
 from market.service.computing.cluster_workers import WorkerWatch
-from market.service.computing.packing import WorkersFailed, release, run_packed
+from market.service.computing.packing import WorkersFailed, run_packed
 from market.storage.settings import ClusterSettings, SettingsError
 from wattloom.health import Part, State
 from wattloom.loaded_certificates import note_loaded
 from wattloom.logs import log
 from wattloom.messages import Message, Text, message_of, raised_message, system_reason, with_detail
+from wattloom.release import release
 from wattloom.supervision import Supervisor, Task
 
 ANSWER_WITHIN_S: Final = 20

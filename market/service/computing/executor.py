@@ -11,10 +11,11 @@ from prometheus_client import CollectorRegistry, Gauge, Summary
 
 from market.executor import Arguments, Executor, Result, TaskKind
 from market.households.household import Household
-from market.service.computing.packing import WorkersFailed, pack, release, result_of
+from market.service.computing.packing import WorkersFailed, pack, result_of
 from market.storage.folder import Town
 from wattloom.health import Part, State
 from wattloom.processes import check_stop
+from wattloom.release import release
 from wattloom.supervision import Supervisor, Task
 
 if TYPE_CHECKING:

@@ -2,16 +2,10 @@
 
 import copy
 import gc
-import hashlib
 import io
 import pickle
-import sys
 import traceback
 from collections.abc import Callable
-from functools import cache
-from importlib.metadata import version
-from importlib.resources import files
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -20,11 +14,10 @@ from market.homes.home import Home
 from market.households.aliases import alias_of
 from market.households.household import Household
 from wattloom.messages import Message, TranslatedError, with_detail
+from wattloom.release import release
 
 YOUNG_OBJECTS: Final = 50_000
 """The garbage collector's threshold in a worker. Tasks create many objects, but hardly any cycles."""
-
-PACKAGES: Final = ("chaincode", "identity", "market", "network", "wattloom")
 
 PLANNING_FIELDS: Final = (
     "connection_kw",
@@ -45,17 +38,6 @@ PLANNING_FIELDS: Final = (
 
 class WorkersFailed(TranslatedError):
     """Workers have not computed a task, so it must run elsewhere."""
-
-
-@cache
-def release() -> str:
-    """Identify the code that tasks run. Checkouts share a version number, so the sources count too."""
-    digest = hashlib.sha256()
-    for package in PACKAGES:
-        for source in sorted(Path(str(files(package))).rglob("*.py")):
-            digest.update(source.read_bytes())
-    python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return f"Wattloom {version('wattloom')} ({digest.hexdigest()[:8]}) on Python {python}"
 
 
 class _AnonymousPickler(pickle.Pickler):

@@ -9,10 +9,11 @@ from typing import Final
 import loky
 import msgspec
 
-from market.service.computing.packing import WorkersFailed, release, run_packed
+from market.service.computing.packing import WorkersFailed, run_packed
 from wattloom import logs
 from wattloom.messages import Message, with_detail
 from wattloom.processes import STARTERS, ProcessIdentity, end_with_starters
+from wattloom.release import release
 
 MIN_PROCESSES: Final = 2
 """A session's joint plan occupies one process for minutes, so the slots' plans need another."""

@@ -15,6 +15,7 @@ from market.storage.ledger import extend_certificate
 from market.storage.settings import TEMPLATE
 from tests.lives.rig.clock import simulated_time
 from tests.lives.rig.commands import run_command
+from tests.lives.rig.plans import comparing_plans
 from tests.lives.rig.private_trades import prepare_node
 from tests.lives.rig.service import Service
 from tests.market.portal.conftest import QUICK_HASH, patient_portal
@@ -81,6 +82,7 @@ class Installation:
         self._stack.enter_context(patient_portal())
         self._stack.enter_context(patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH))
         self._stack.enter_context(patch.object(_Invoice, "draw", _drawing_once(_Invoice.draw)))
+        self.skipping = self._stack.enter_context(comparing_plans())
         self._stack.callback(self.stop)
 
     def close(self):

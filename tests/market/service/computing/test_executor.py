@@ -13,10 +13,11 @@ from msgspec.structs import replace
 from market.agents.plan.kept_plans import SHOWN, STEERING
 from market.households.aliases import OFFSETS_S, renewal_offset_s, with_name
 from market.service.computing.executor import SMALL_MARKET, MarketExecutor
-from market.service.computing.packing import PLANNING_FIELDS, pack, release, unpack
+from market.service.computing.packing import PLANNING_FIELDS, pack, unpack
 from tests.market.service.duties.steady_houses import ANN
 from tests.market.service.town import make_town
 from wattloom.databases import DatabaseUnusable
+from wattloom.release import release
 from wattloom.supervision import Supervisor
 
 
