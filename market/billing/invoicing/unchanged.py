@@ -77,7 +77,7 @@ class MonthHashes:
         parts = {field.name: getattr(billed, field.name) for field in dataclasses.fields(billed)}
         # The ledger moves a bill's money some days later, which changes no amount.
         parts["bill"] = replace(billed.bill, paid_nano=0, scheduled=False)
-        for name in ("period", "sums", "older_sums"):  # all homes share these large records
+        for name in ("period", "sums", "older_sums", "trades"):  # many homes share these large records
             if id(parts[name]) not in self._hashes:
                 self._hashes[id(parts[name])] = fingerprint(parts[name])
             parts[name] = self._hashes[id(parts[name])]
