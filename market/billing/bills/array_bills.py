@@ -198,7 +198,8 @@ def left_out_homes(period: Period, sums: Sums, homes: Sequence[HomeEnergy]) -> l
             exceeds = exceeds_surplus(sums, energy.untraded_wh(terms.price), surplus_wh)
         else:
             exceeds = exceeds_pool(energy, terms.pools, terms.price)
-        found += to_numpy(exceeds, (len(homes[block]), period.slots)).any(axis=1).tolist()
+        rows = to_numpy(exceeds, (len(homes[block]), period.slots))
+        found += (bool(row.any()) for row in rows)
     return found
 
 

@@ -62,8 +62,9 @@ class MonthHashes:
         self._hashes = dict[int, str]()
         self._month = month  # it keeps the objects alive whose IDs are in `_hashes`
         days = days_of(month.first)
+        due = [day for day in days if day in month.due]
         # Reasons only explain why a home is held, and such a home is never skipped.
-        common = dataclasses.replace(month, billed=(), reasons={}, due=[day in month.due for day in days])
+        common = dataclasses.replace(month, billed=(), reasons={}, due=due)
         try:
             self.common: str | None = fingerprint(_with_sources(common, days))
         except TariffError:  # pricing raises this too, if it needs that day
