@@ -30,7 +30,8 @@ SHORT_DAY = SimpleNamespace(start_s=MIDNIGHT_S, slot_s=900, slots=92)
 
 def request_in(language="en", currency="EUR"):
     app = Flask("market.portal")
-    app.extensions[EXTENSION] = SimpleNamespace(zone=ZoneInfo("Europe/Vienna"), currency=currency)
+    town = SimpleNamespace(has_market=True)
+    app.extensions[EXTENSION] = SimpleNamespace(zone=ZoneInfo("Europe/Vienna"), currency=currency, town=town)
     wording.speak(app)
     return app.test_request_context(headers={"Accept-Language": language})
 
