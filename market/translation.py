@@ -4,6 +4,7 @@ A folder keeps its catalogue beside its code, in one file named `sentences.de.po
 follow Babel's locales. A test tells which sentences a catalogue lacks.
 """
 
+import re
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -38,12 +39,17 @@ def translate(folder: Path, language: str, sentence: str, /, **values: object) -
     return found % values if values else found
 
 
+def in_rappen(sentence: str) -> str:
+    """Return a sentence of a page with the Swiss unit after each price, such as 27 Rp. for 27 cents."""
+    return re.sub(r"(?<=\)s )(?:cents|Cent|ct)\b\.?", "Rp.", sentence)
+
+
 def in_swiss_words(german: str) -> str:
     """Return a German sentence of a page as it is written in Switzerland."""
     german = german.replace("Umsatzsteuer-IDs", "MWST-Nummern").replace("Umsatzsteuer-ID", "MWST-Nummer")
     for usual, swiss in SWISS_WORDS.items():
         german = german.replace(usual, swiss)
-    return german
+    return re.sub(r"\bCent(s?)\b", r"Rappen\1", german)
 
 
 @cache

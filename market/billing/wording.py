@@ -40,6 +40,7 @@ NAMES: Final = frozenset(
         later("price not known"),
         later("Trades on days outside your contract"),
         later("Already settled"),
+        later("Rounding"),
         later("Energy sold to neighbours"),
         later("Demand response"),
         later("Reserve for the grid"),

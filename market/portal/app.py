@@ -33,7 +33,7 @@ from market.portal.home import (
     visits,
 )
 from market.portal.home import page as home
-from market.portal.language import IN_FRANCS, gettext
+from market.portal.language import IN_FRANCS, LACKS_VAT, gettext
 from market.portal.market_kind import follow_kind
 from market.portal.money import bill_pdf, community, history, proof, shared
 from market.portal.money import page as money
@@ -145,6 +145,7 @@ def create_app(portal: Portal, *, url: str = "", port: int | None = None) -> Fla
     app.extensions[appliances.SITE] = devices.appliance_site
     app.extensions[OWN_VAT] = lambda: vat_rates(portal, own_household(), portal.today())
     app.extensions[IN_FRANCS] = lambda: _is_in_francs(portal)
+    app.extensions[LACKS_VAT] = lambda: _lacks_vat(portal)
     wording.speak(app)
     redirect_after_forms(app)
     access.protect(app)
@@ -215,4 +216,11 @@ def _is_in_francs(portal: Portal) -> bool:
     try:
         return portal.currency == FRANCS
     except WattloomError:  # the console has to open while the tariff is missing
+        return False
+
+
+def _lacks_vat(portal: Portal) -> bool:
+    try:
+        return not any(percent for _, percent in portal.tariff.vat_history())
+    except WattloomError:
         return False

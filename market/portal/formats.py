@@ -1,5 +1,6 @@
 """Localised formatting of numbers and times, with caches because pages repeat most values."""
 
+import re
 from collections.abc import Sequence
 from datetime import date, tzinfo
 from decimal import Decimal
@@ -9,6 +10,7 @@ from typing import Final, Protocol, cast
 from babel.dates import format_date, format_skeleton, format_time
 from babel.numbers import format_currency, format_decimal, format_percent
 from flask import current_app
+from markupsafe import Markup, escape
 
 from market.local_time import local_time
 from market.portal.language import gettext, locale
@@ -21,6 +23,9 @@ EXTENSION: Final = "portal"
 
 MINOR_UNITS: Final = {"CHF": ("Rp.", "Rappen"), "GBP": ("p", "pence")}
 """The sign and name of a currency's hundredth, where it is not called a cent."""
+
+_PRINTED_NUMBER: Final = re.compile(r"\b[A-Z]{1,8}-2[0-9]{3}-[0-9]{4,9}(?![^<]*>)")
+"""Matches a number such as RE-2026-0001 in HTML, but not within a tag."""
 
 
 class Locality(Protocol):
@@ -131,6 +136,12 @@ def cent_sign(currency: str | None = None) -> str:
     """Return the sign of a currency's hundredth, such as ct; by default, that of the site's currency."""
     currency = the_place().currency if currency is None else currency
     return MINOR_UNITS[currency][0] if currency in MINOR_UNITS else "ct"
+
+
+def unbroken_numbers(html: object) -> Markup:
+    """Keep each printed number of a document on one line. Its text stays, so it can be copied and found."""
+    escaped = str(escape(html))
+    return Markup(_PRINTED_NUMBER.sub(r'<span class="unbroken">\g<0></span>', escaped))  # noqa: S704
 
 
 def cent_name() -> str:

@@ -10,8 +10,9 @@ from flask import current_app, g, request
 from markupsafe import Markup
 
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
+from market.portal.words_without_vat import WITHOUT_VAT
 from market.translation import LOCALES as LOCALES
-from market.translation import in_swiss_words, read_catalogue, translate
+from market.translation import in_rappen, in_swiss_words, read_catalogue, translate
 from wattloom.messages import SEPARATOR, Message, Remedy, Text, message_of, without_detail
 
 PORTAL: Final = Path(__file__).parent
@@ -29,6 +30,9 @@ LACKS_SHARING: Final = "wattloom.lacks_sharing"
 
 IN_FRANCS: Final = "wattloom.in_francs"
 """The key of the Flask extension that tells whether pages follow Swiss usage, as invoices in francs do."""
+
+LACKS_VAT: Final = "wattloom.lacks_vat"
+"""The key of the Flask extension that answers `lacks_vat`."""
 
 SWISS_NUMBERS: Final = {
     "%(whole)s.%(fraction)s": "%(whole)s.%(fraction)s",
@@ -52,16 +56,28 @@ def locale() -> str:
 
 
 def _is_swiss_german() -> bool:
-    if "is_swiss_german" not in g:
-        ask = current_app.extensions.get(IN_FRANCS)
-        g.is_swiss_german = language() == "de" and ask is not None and ask()
-    return bool(g.is_swiss_german)
+    return language() == "de" and _holds(IN_FRANCS)
+
+
+def _holds(extension: str) -> bool:
+    """Return the answer of a Flask extension, which is asked once in a request; False if there is none."""
+    if extension not in g:
+        ask = current_app.extensions.get(extension)
+        setattr(g, extension, ask is not None and ask())
+    return bool(g.get(extension))
+
+
+def lacks_vat() -> bool:
+    """Tell whether the market charges no VAT, so that its pages must not say that amounts include it."""
+    return _holds(LACKS_VAT)
 
 
 def gettext(sentence: str, **values: object) -> str:
     """Return a sentence in the language of the request, with values such as %(name)s filled in."""
     shown = {name: with_local_day(value) for name, value in values.items()}
     found = translate(PORTAL, language(), reworded(sentence))
+    if _holds(IN_FRANCS):
+        found = in_rappen(found)
     if _is_swiss_german():
         found = SWISS_NUMBERS.get(sentence) or in_swiss_words(found)
     return found % shown if shown else found
@@ -114,6 +130,8 @@ def reworded(sentence: str) -> str:
     """Return this market's replacement for an English sentence, or the sentence itself."""
     if sentence in WITHOUT_SHARING and lacks_sharing():
         return WITHOUT_SHARING[sentence]
+    if sentence in WITHOUT_VAT and lacks_vat():
+        return WITHOUT_VAT[sentence]
     return str(current_app.config.get(REWORDED, {}).get(sentence, sentence))
 
 

@@ -65,7 +65,8 @@ def _notify(market: Market) -> None:
     """Log edits of files, and send the notices of changes."""
     with suppress(DBAPIError):  # the records have a check of their own
         follow_files(market.town, market.records)
-        send_notices(market.town, market.records, now_s=int(time.time()))
+        now_s = market.clock.seconds() if market.town.is_simulated else time.time()
+        send_notices(market.town, market.records, now_s=int(now_s))
 
 
 async def keep_logging(market: Market, tasks: Supervisor) -> None:

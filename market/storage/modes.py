@@ -222,7 +222,7 @@ class OnDemand(_FullSupply):
         return max(read_rounds(town.path).first_correctable(today), town.tariff().valid_from)
 
     def waiting_days(self, town: MarketFolder, records: Records, today: date) -> list[date]:
-        """Return the days with new readings, in months that are over and from the tariff's first day on."""
+        """Return the days to bill, in months that are over and from the tariff's first day on."""
         first = town.tariff().valid_from
         end = today.replace(day=1)
         days = map(town.settings.calendar.day, records.due_days())

@@ -37,6 +37,7 @@ FROM_NEIGHBOURS = "Energy from neighbours"
 TO_NEIGHBOURS = "Energy sold to neighbours"
 MISSED_TRADES = "Agreed but not delivered or used"
 COMPENSATION = "Compensation for trades that others missed"
+ROUNDING = "Rounding"
 
 BOUGHT_IN_PRIVATE, SOLD_IN_PRIVATE = "Bought in private, already paid", "Sold in private, already paid"
 """How the names of lines begin whose energy purses have paid for; their amount is zero."""
@@ -321,16 +322,18 @@ def rounded_upwards(invoice: Invoice) -> Invoice:
 def with_rounded_adjustment(invoice: Invoice) -> Invoice:
     """Round the trade adjustment by itself, as pages do, and let the other income make up the same total.
 
-    An invoice with a producer's VAT stays as it is, because that VAT follows from its rounded lines.
+    A producer's VAT follows from its rounded supplies, so these stay, and a further line has the difference.
     """
     adjusting = [line for line in invoice.income if line.name in (MISSED_TRADES, COMPENSATION)]
-    if not adjusting or invoice.self_billed or not invoice.symmetric_rounding:
+    if not adjusting or not invoice.symmetric_rounding:
         return invoice
     adjustment_cents = to_cents(sum(line.amount_nano for line in adjusting))
     others = [line for line in invoice.income if line not in adjusting]
     adjusted = iter(_in_cents(adjusting, adjustment_cents))
-    rest = iter(_in_cents(others, invoice.income_cents - adjustment_cents))
+    rest = iter(others if invoice.self_billed else _in_cents(others, invoice.income_cents - adjustment_cents))
     income = tuple(next(adjusted if line in adjusting else rest) for line in invoice.income)
+    if left_cents := invoice.income_cents - sum(line.cents for line in income):
+        income = (*income, InvoiceLine(TRADES, ROUNDING, Decimal(0), "", None, 0, left_cents))
     return replace(invoice, income=income)
 
 

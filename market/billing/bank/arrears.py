@@ -17,10 +17,11 @@ AGES: Final = (30, 60, 90)
 
 
 class Arrear(msgspec.Struct, frozen=True, kw_only=True):
-    """An invoice that is not settled, and for how many days it has been due."""
+    """An invoice that is not settled, and since when and for how many days it has been due."""
 
     item: OpenItem
     name: str
+    due_on: date
     days: int
 
 
@@ -104,7 +105,9 @@ def find_arrears(books: Receivables, today: date) -> Arrears:
     expected_cents = 0
     for claim in sorted(books.claims.values(), key=lambda each: each.head.due_on):
         item = claim.item()
-        found = Arrear(item=item, name=claim.head.customer.name, days=max((today - item.due_on).days, 0))
+        due_on = _refund_due_on(books, item) if item.open_cents < 0 else item.due_on
+        days = max((today - due_on).days, 0)
+        found = Arrear(item=item, name=claim.head.customer.name, due_on=due_on, days=days)
         if item.open_cents < 0:
             refunds.append(found)
         elif item.open_cents and _is_overdue(claim, item, today):
@@ -123,6 +126,13 @@ def find_arrears(books: Receivables, today: date) -> Arrears:
         in_doubt=[each for each in lines_of(books) if each.doubt],
         uncounted=uncounted(books),
     )
+
+
+def _refund_due_on(books: Receivables, item: OpenItem) -> date:
+    """Return when a refund is due, which is not before the debit, overpayment or return has been booked."""
+    case = books.case_of(item.number)
+    booked_on = [day for claim in case for day in (claim.booked_on, claim.vouched_on) if day]
+    return max([item.due_on, *booked_on])
 
 
 def _is_overdue(claim: Claim, item: OpenItem, today: date) -> bool:

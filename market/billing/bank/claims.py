@@ -48,6 +48,7 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
     after_debit_cents : the part of `set_off_cents` that a debit collects anyway, and that is paid back then
     corrected_by, replaced_by : its latest correction; and its latest reissue, or its cancellation
     pay_with : a later document that states what is left to pay; this one's payment code is then outdated
+    rest_cents : what is still to pay of the documents whose `pay_with` is this one
     """
 
     number: int
@@ -69,6 +70,7 @@ class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
     corrected_by: int | None = None
     replaced_by: int | None = None
     pay_with: int | None = None
+    rest_cents: int = 0
     amount_cents: int = 0
     last_month: str | None = None
 
@@ -191,6 +193,8 @@ class Claim:
     rests_on_mark : the clerk has marked an invoice of its case as paid, which no bank has confirmed
     after_debit_cents, corrected_by, replaced_by : as in `OpenItem`
     restated_in : the latest document that states what was left to pay of this one
+    rest_cents : as in `OpenItem`
+    booked_on : the last day on which a bank movement was booked for it
     known_until : if a lost machine may have ordered its payment, the last document at the time of the restore
     """
 
@@ -217,6 +221,8 @@ class Claim:
     corrected_by: int | None = None
     replaced_by: int | None = None
     restated_in: int | None = None
+    rest_cents: int = 0
+    booked_on: date | None = None
 
     def is_held_against(self, other: "Claim") -> bool:
         """Tell whether a restore holds this invoice's payment, and the other document is newer than that."""
@@ -247,6 +253,11 @@ class Claim:
         """The part of the unpaid amount that a direct debit in a bank file will collect."""
         ordered_cents = self.awaited.cents - self.vouched_cents if self.awaited else 0
         return max(min(ordered_cents, self.head.payment.due_cents - self.paid_cents), 0)
+
+    @property
+    def uncollected_cents(self) -> int:
+        """The open amount that no direct debit in a bank file will collect; never negative."""
+        return max(self.open_cents - self.collecting_cents, 0)
 
     @property
     def paying_out_cents(self) -> int:
@@ -326,7 +337,8 @@ class Claim:
             after_debit_cents=self.after_debit_cents,
             corrected_by=self.corrected_by,
             replaced_by=self.replaced_by,
-            pay_with=self.restated_in if self.open_cents > self.collecting_cents else None,
+            pay_with=self.restated_in if self.uncollected_cents else None,
+            rest_cents=self.rest_cents,
         )
 
     def _state(self) -> State:

@@ -25,7 +25,7 @@ def remainder_of(
         others = books.cases_of(books.accounts[own.head.number])
         cases += [case for case in others if any(claim.across_cents > 0 for claim in case)]
     for case in cases:
-        debts = [claim for claim in case if claim.head.number < first_new and _uncollected_cents(claim) > 0]
+        debts = [claim for claim in case if claim.head.number < first_new and claim.uncollected_cents]
         if debts:
             invoices = read_invoices(books.folder, [claim.head.number for claim in debts])
             oldest = invoices[0]
@@ -33,7 +33,7 @@ def remainder_of(
                 number=oldest.number,
                 printed=oldest.numbers.invoice or oldest.numbers.credit_note if oldest.numbers else "",
                 due_on=oldest.due_on,
-                cents=sum(map(_uncollected_cents, debts)),
+                cents=sum(claim.uncollected_cents for claim in debts),
                 by_transfer=all(not can_collect(each) or each.number in reminded() for each in invoices),
             )
     return UNSET
@@ -68,7 +68,3 @@ def ordered_payout_of(earlier: Sequence[Claim], today: date) -> OrderedPayout | 
         return UNSET
     cents = -sum(claim.paying_out_cents for claim in payouts)
     return OrderedPayout(cents=cents, day=max(claim.orders[-1].day for claim in payouts))
-
-
-def _uncollected_cents(claim: Claim) -> int:
-    return claim.open_cents - claim.collecting_cents

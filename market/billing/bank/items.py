@@ -103,6 +103,8 @@ class Receivables:
         for day, event in journal.events():
             if isinstance(event, Decision):
                 self._book(event, journal.movements[event.movement_id])
+                for number in filter(self.claims.__contains__, event.shares):
+                    self.claims[number].booked_on = day
             elif event.number not in self.claims:
                 continue
             elif isinstance(event, Received):

@@ -10,13 +10,17 @@ from market.billing.invoicing.issued import DocumentKind
 def note_successors(cases: Sequence[Case]) -> None:
     """Store the successors of one account's documents in their claims. The latest successor counts."""
     case_of = {claim.head.number: case for case in cases for claim in case}
-    heads = [claim.head for case in cases for claim in case]
+    claims = {claim.head.number: claim for case in cases for claim in case}
+    heads = [claim.head for claim in claims.values()]
     for head in sorted(heads, key=lambda each: each.number):
         for claim in _before(head, case_of[head.number]):
             _note(claim, head)
         if head.balance and head.balance.remainder:  # it may be the rest of another case
             for claim in _before(head, case_of.get(head.balance.remainder.number, ())):
                 claim.restated_in = head.number
+    for claim in claims.values():
+        if claim.restated_in is not None:
+            claims[claim.restated_in].rest_cents += claim.uncollected_cents
 
 
 def _before(head: InvoiceHead, case: Case) -> list[Claim]:

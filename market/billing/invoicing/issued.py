@@ -345,6 +345,13 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         return self.invoice.total_cents - self.before_cents + sum(each.total_cents for each in others)
 
     @property
+    def period(self) -> tuple[date, date]:
+        """The first and last day that it prints, without the months that a move has taken away."""
+        if self.days and self.format >= ONE_VALUE:
+            return self.days[0].day, self.days[-1].day
+        return self.first, self.last
+
+    @property
     def tariff_days(self) -> list[date]:
         """The days billed at the plain tariff, outside the ledger and without sharing."""
         return [each.day for each in self.days if each.by_tariff_nano is not None]
@@ -372,7 +379,8 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     @property
     def left_out(self) -> list[date]:
         """The days between its first and last that it does not bill; a correction may skip whole months."""
-        days = [self.first + timedelta(days=more) for more in range((self.last - self.first).days)]
+        first, last = self.period
+        days = [first + timedelta(days=more) for more in range((last - first).days)]
         if self.extras.months and self.extras.months[0].before_cents is not UNSET:
             months = {
                 each.first.replace(day=1)

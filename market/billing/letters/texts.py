@@ -3,11 +3,12 @@
 from collections.abc import Sequence
 from datetime import date
 
+from market.billing.bank.outdated_requests import OutdatedRequest
 from market.billing.bank.sepa import PaymentWay, way_of
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.letters.reminders import Reminder
-from market.billing.pdf.invoice_lead import debit_sentences, lead_sentences
+from market.billing.pdf.invoice_lead import debit_sentences, lead_sentences, outdated_sentences
 from market.billing.wording import Wording
 
 
@@ -18,8 +19,12 @@ def reminder_title(reminder: Reminder, words: Wording) -> str:
     return words.say("Payment reminder no. %(level)s", level=reminder.level)
 
 
-def invoice_text(issued: IssuedInvoice, words: Wording) -> str:
+def invoice_text(issued: IssuedInvoice, words: Wording, outdated: OutdatedRequest | None = None) -> str:
     """Return the e-mail's paragraphs on the neighbours' energy with the saving, and on payment."""
+    if outdated is not None:
+        amount = words.money(issued.as_first_issued().headline_cents)
+        opening = words.say("This document asks for %(amount)s, which is outdated.", amount=amount)
+        return " ".join([opening, *outdated_sentences(outdated, words)])
     lead = "\n".join(lead_sentences(issued, words))
     return "\n\n".join(filter(None, (lead, payment_text(issued, words))))
 

@@ -140,7 +140,7 @@ class _Details:
     def _parties(self) -> Iterator[str]:
         """Yield the self-billing notice, and the lines that name the supplier and the recipient."""
         issued, words = self.issued, self.words
-        period = words.span(issued.first, issued.last)
+        period = words.span(*issued.period)
         yield words.say("We issue this part in your name, for %(period)s.", period=period)
         is_business = issued.invoice.self_billed or note_of(issued.invoice.income_treatment)
         supplier = words.say("Supplier") if is_business else words.say("Supplied by")

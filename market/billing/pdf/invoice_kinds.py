@@ -52,7 +52,8 @@ def senders_vat_id(issued: IssuedInvoice, words: Wording) -> str:
 
 def headline(issued: IssuedInvoice, words: Wording) -> str:
     """Return the largest line of the first page."""
-    month = words.month(issued.first)
+    first_day, last_day = issued.period
+    month = words.month(first_day)
     if issued.extras.statement:
         return words.say("Our statement for %(month)s", month=month)
     match issued.extras.kind:
@@ -64,9 +65,8 @@ def headline(issued: IssuedInvoice, words: Wording) -> str:
             return words.say("Your credit")
         case DocumentKind.CANCELLATION:
             return words.say("We cancel invoice %(number)s", number=issued.printed(issued.extras.cancels))
-    if issued.extras.months:
-        last = words.month(issued.last)
-        first = month.removesuffix(f" {issued.last.year}")
+    if issued.extras.months and (last := words.month(last_day)) != month:
+        first = month.removesuffix(f" {last_day.year}")
         return words.say("Your energy from %(first)s to %(last)s", first=first, last=last)
     return words.say("Your energy in %(month)s", month=month)
 

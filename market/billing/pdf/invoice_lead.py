@@ -2,6 +2,7 @@
 
 from decimal import Decimal
 
+from market.billing.bank.outdated_requests import OutdatedRequest
 from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.neighbour_energy import NeighbourFlow
@@ -42,6 +43,14 @@ def debit_sentences(balance: InvoiceBalance, words: Wording) -> list[str]:
     if balance.earlier_open_cents:
         sentences.append(words.say("If you still owe us money, we may set that off first."))
     return sentences
+
+
+def outdated_sentences(outdated: OutdatedRequest, words: Wording) -> list[str]:
+    """Return what stands in place of a request for a transfer that is no longer right."""
+    warning = words.say("Please do not pay this amount.")
+    if not outdated.pay_with:
+        return [warning, words.say("Nothing of it is open any more.")]
+    return [warning, words.say("Invoice %(number)s states what is left to pay.", number=outdated.pay_with)]
 
 
 def _flow_sentence(flow: NeighbourFlow, words: Wording, *, buys: bool) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from market.billing.bank import sepa
+from market.billing.bank.outdated_requests import OutdatedRequest
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice, PrintedNumbers
 from market.billing.pdf.epc_code import epc_payload
 from market.billing.pdf.invoice_account import amount_label, draw_account, draw_settlement
@@ -18,7 +19,7 @@ from market.billing.pdf.invoice_kinds import (
     headline,
     senders_vat_id,
 )
-from market.billing.pdf.invoice_lead import lead_sentences
+from market.billing.pdf.invoice_lead import lead_sentences, outdated_sentences
 from market.billing.pdf.invoice_sentences import (
     correction_sentences,
     day_sentences,
@@ -35,9 +36,14 @@ from market.billing.pdf.particulars import text_of
 from market.billing.wording import Wording
 
 
-def draw_invoice(issued: IssuedInvoice, table: str, logo: Logo | None = None) -> bytes:
-    """Return the PDF of an invoice; `table` names the file that has its slots."""
-    with _Invoice(issued.as_first_issued(), table, is_draft=False) as letter:
+def draw_invoice(
+    issued: IssuedInvoice, table: str, logo: Logo | None = None, *, outdated: OutdatedRequest | None = None
+) -> bytes:
+    """Return the PDF of an invoice; `table` names the file that has its slots.
+
+    If its request for a transfer is `outdated`, the PDF says so, and has no code to pay by.
+    """
+    with _Invoice(issued.as_first_issued(), table, is_draft=False, outdated=outdated) as letter:
         return letter.draw(logo)
 
 
@@ -57,10 +63,13 @@ def draw_draft(planned: IssuedInvoice, logo: Logo | None = None) -> bytes:
 class _Invoice(Letter):
     """The parts of an invoice, from top to bottom."""
 
-    def __init__(self, issued: IssuedInvoice, table: str, *, is_draft: bool) -> None:
+    def __init__(
+        self, issued: IssuedInvoice, table: str, *, is_draft: bool, outdated: OutdatedRequest | None = None
+    ) -> None:
         words = Wording.of(issued.utility, issued.customer.language, issued.invoice.currency)
         self.issued = issued
         self._table = table
+        self._outdated = outdated
         title = title_of(issued, words)
         super().__init__(
             issued.utility,
@@ -92,7 +101,7 @@ class _Invoice(Letter):
             draw_settlement(self, issued, words)
             draw_account(self, issued, words)
             self._contacts()
-        if sepa.has_qr_bill(issued):
+        if sepa.has_qr_bill(issued) and self._outdated is None:
             self._qr_bill()
         return bytes(self.output())
 
@@ -130,7 +139,7 @@ class _Invoice(Letter):
         return {
             words.say("Date"): words.day(issued.document_date),
             words.say("Written on"): words.day(issued.issued_on) if issued.dated_on else "",
-            words.say("Period"): words.short_span(issued.first, issued.last),
+            words.say("Period"): words.short_span(*issued.period),
             words.say("Tariff"): issued.tariff,
             words.say("Reference"): transfer_reference(issued, words) if has_other_reference else "",
             words.say("Your VAT ID"): issued.customer.vat_id,
@@ -138,6 +147,10 @@ class _Invoice(Letter):
 
     def _amount(self) -> None:
         issued, words, code = self.issued, self.words, None
+        if self._outdated is not None:
+            sentences = outdated_sentences(self._outdated, words)
+            self.amount_box(words.say("Outdated amount"), issued.headline_cents, sentences, None)
+            return
         if not (self._is_draft or issued.extras.is_reissued or sepa.can_collect(issued)):
             reference = transfer_reference(issued, words)
             transfer_cents = issued.transfer_rest.cents if issued.transfer_rest else issued.pay_cents

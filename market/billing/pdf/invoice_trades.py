@@ -10,7 +10,7 @@ from market.billing.invoicing.trade_words import adjustment_note, adjustment_par
 from market.billing.pdf.earlier_trades import draw_earlier_trades, with_missed_energy
 from market.billing.pdf.paper import ROW, WIDTH, PdfDocument
 from market.billing.wording import ADJUSTMENT, Wording
-from market.tariffs.invoice_lines import COMPENSATION, MISSED_TRADES, InvoiceLine
+from market.tariffs.invoice_lines import COMPENSATION, MISSED_TRADES, ROUNDING, InvoiceLine
 
 COLUMNS: Final = (WIDTH - 35, 35), "LR"
 """Widths in mm, and alignments, of the columns."""
@@ -29,7 +29,8 @@ def printed_income(issued: IssuedInvoice) -> Sequence[InvoiceLine]:
         return income
     cents = sum(line.cents for line in parts)
     adjustment = replace(parts[0], name=ADJUSTMENT, cents=cents, first=None, last=None)
-    return [*(line for line in income if line not in parts), adjustment]
+    lines = [*(line for line in income if line not in parts), adjustment]
+    return sorted(lines, key=lambda line: line.name == ROUNDING)
 
 
 def draw_trades(paper: PdfDocument, issued: IssuedInvoice, words: Wording) -> None:

@@ -301,7 +301,7 @@ def _row(each: Arrear) -> tuple[object, ...]:
         with_printed(item.number, item.printed),
         item.home,
         each.name,
-        item.due_on,
+        each.due_on,
         each.days,
         money(item.open_cents),
         state,

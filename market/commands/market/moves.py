@@ -144,7 +144,8 @@ def _show(town: Town, outcome: ChangeResult, *, as_json: bool) -> None:
         for warning in prices.warnings:
             warn(warning)
     if days := sorted({*outcome.days} - {*outcome.late_days}):
-        typer.echo(f"{_span(days)}: readings follow at once, bills the next morning, then invoices")
+        bills = "the next morning" if town.mode.bills_automatically else "when you ask for them"
+        typer.echo(f"{_span(days)}: readings follow at once, bills {bills}, then invoices")
     if outcome.late_days:
         typer.echo(
             f"{_span(outcome.late_days)}: the ledger has closed these days, so a clerk must confirm the "

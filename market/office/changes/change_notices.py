@@ -50,6 +50,7 @@ def plan_notices(
 ) -> None:
     """Queue the notices of a logged change. `customer` has the new data; `last_day` is set for an erasure."""
     iban = next((each.after for each in entry.fields if each.column == "iban"), "")
+    simulated_s = log.last_duty_s() if town.is_simulated else None
     notices: dict[tuple[str, str], ChangeNotice] = {}
     for form in _recent_forms(log, entry, customer):
         email = form["email"] if town.mail and re.match(MAIL_ADDRESS, form["email"]) else ""
@@ -57,7 +58,7 @@ def plan_notices(
             home=entry.home,
             state=NoticeState.TO_MAIL if email else NoticeState.TO_POST,
             change=entry.number,
-            at_s=entry.at_s,
+            at_s=simulated_s or entry.at_s,
             iban_end=iban[-SHOWN_DIGITS:],
             name=form["name"],
             address=form["address"],

@@ -89,7 +89,7 @@ def draw_batch(dispatch: Dispatch, batch: PrintBatch, *, is_two_sided: bool) -> 
     from pypdf import PdfReader, PdfWriter  # loads slowly, and the lists do without it
 
     joined = PdfWriter()
-    for pdf in dispatch.read_pdfs(batch.documents):
+    for pdf in dispatch.outgoing_pdfs(batch.documents):
         for page in PdfReader(io.BytesIO(pdf)).pages:
             joined.add_page(page)
         if is_two_sided and len(joined.pages) % 2:

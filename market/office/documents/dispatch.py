@@ -4,7 +4,7 @@ Only what has happened is stored: the attempts to e-mail a document, and that it
 is derived here, so that no change of an address or a setting can take a document out of all lists.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
@@ -15,7 +15,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from identity import files
+from market.billing.bank.claims import Claim
 from market.billing.bank.open_books import open_books
+from market.billing.bank.outdated_requests import OutdatedRequest, asks_for_transfer, outdated_request
 from market.billing.bank.planning import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
@@ -103,6 +105,13 @@ class Dispatch:
             return True
         return any(self._to_transfer_cents.get(line.number, 0) != line.open_cents for line in reminder.lines)
 
+    def outdated_request_of(self, document: str) -> OutdatedRequest | None:
+        """Return what has become of an invoice's request for a transfer, if that must not be paid."""
+        if not document.startswith("invoice"):
+            return None
+        issued = self.invoice_of(document)
+        return outdated_request(issued, self._claims) if asks_for_transfer(issued) else None
+
     def invoice_of(self, document: str) -> IssuedInvoice:
         """Return an invoice, or the oldest invoice of a reminder."""
         kind, number = outbox.split_name(document)
@@ -134,10 +143,18 @@ class Dispatch:
             raise DamagedDocuments(self.town, damaged, map(self.pdf_path, damaged))
         return list(filter(None, pdfs.values()))
 
+    def outgoing_pdfs(self, documents: Sequence[str]) -> Iterator[bytes]:
+        """Yield the PDFs to print or send; raise `DamagedDocuments`.
+
+        An invoice whose amount must no longer be paid goes out as a copy that says so. Its file stays.
+        """
+        for document, pdf in zip(documents, self.read_pdfs(documents), strict=True):
+            outdated = self.outdated_request_of(document)
+            yield pdf if outdated is None else self._draw_invoice(document, outdated)
+
     def redraw(self, document: str) -> None:
         """Draw a document's PDF again from its record, unless the PDF is whole."""
         from market.billing.letters.reminder_pdf import draw_reminder  # loads slowly
-        from market.billing.pdf.invoice_pdf import draw_invoice
 
         if self._is_damaged(document):
             path = self.pdf_path(document)
@@ -146,8 +163,7 @@ class Dispatch:
                 reminder = reminders.read_reminder(self.town.invoices, number)
                 pdf = draw_reminder(reminder, logo_of(reminder.utility, self.town.path))
             else:
-                issued = self.invoice_of(document)
-                pdf = draw_invoice(issued, f"{path.stem}.csv", logo_of(issued.utility, self.town.path))
+                pdf = self._draw_invoice(document)
             files.replace(path, pdf, mode=files.PRIVATE)
         self._note_of_damage(document).unlink(missing_ok=True)
 
@@ -155,6 +171,13 @@ class Dispatch:
     def customers(self) -> Customers:
         """The utility and its customers."""
         return customers_of(self.town, self.records)
+
+    def _draw_invoice(self, document: str, outdated: OutdatedRequest | None = None) -> bytes:
+        from market.billing.pdf.invoice_pdf import draw_invoice  # loads slowly
+
+        issued = self.invoice_of(document)
+        table = f"{pdf_of(self.town.invoices, issued).stem}.csv"
+        return draw_invoice(issued, table, logo_of(issued.utility, self.town.path), outdated=outdated)
 
     def _mailings(self) -> dict[str, Mailing]:
         """Return the documents that were offered to a mail server, or are to be by its settings."""
@@ -182,6 +205,13 @@ class Dispatch:
 
     def _note_of_damage(self, document: str) -> Path:
         return self.town.invoices / MAIL / f"{document}{DAMAGED}"
+
+    @cached_property
+    def _claims(self) -> dict[int, Claim]:
+        try:
+            return open_books(self.town.invoices).claims
+        except BillingError:  # one damaged record must not hold up the other documents
+            return {}
 
     @cached_property
     def _to_transfer_cents(self) -> dict[int, int]:

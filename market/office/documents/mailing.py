@@ -150,7 +150,7 @@ class PostRoom:
         if not letter.address:
             return replace(mailing, state=MailState.BY_POST, address="")
         mailing = replace(mailing, address=letter.address)
-        [pdf] = self.dispatch.read_pdfs([before.document])
+        [pdf] = self.dispatch.outgoing_pdfs([before.document])
         subject = " ".join(f"{utility.name}: {letter.title}".split())
         own_text = utility.mail_text if before.document.startswith("invoice") else ""
         text = mail_text(
@@ -198,7 +198,7 @@ class PostRoom:
         from market.billing.pdf.invoice_sentences import title_of  # loads the PDF libraries
 
         title = title_of(issued, words)
-        payment = invoice_text(issued, words)
+        payment = invoice_text(issued, words, dispatch.outdated_request_of(document))
         printed = "_".join(printed_in(issued.printed_number))
         return _Letter(issued.home, customer, address, title, words, payment=payment, printed=printed)
 

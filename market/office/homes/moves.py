@@ -326,14 +326,20 @@ def _change(
         mark_preview_outdated(town)
     changed: Sequence[Household] = [each for each in change.homes if each != change.before.get(each.home)]
     taken_back = {each.home for each in change.before.values() if _is_taken_back(each)}
+    late_days = closed_days(town, change, today)
+    days = [day for day in change.days if min(town.tariffs.first_days(), default=today) <= day < today]
+    if town.settings.day.on_demand:  # its bills may end months ago
+        days = [
+            day for day in days if day in late_days or records.is_billed(town.settings.slots_of(day).start)
+        ]
     return ChangeResult(
         is_saved=save,
         homes=[tenancy_of(each, town.settings.calendar) for each in changed],
         new_homes=[each.home for each in changed if each.home not in change.before],
         reused_homes=[each.home for each in changed if each.home in taken_back and not _is_taken_back(each)],
-        days=[day for day in change.days if min(town.tariffs.first_days(), default=today) <= day < today],
+        days=days,
         files=[],
-        late_days=closed_days(town, change, today),
+        late_days=late_days,
     )
 
 

@@ -41,6 +41,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
         through the bank before any set-off
     pay_cents, way : the amount to pay after set-off, and how it is paid; None in reports of earlier releases
     refund_cents : the part of a credit that is paid out only after the debit of an earlier document
+    rest_cents : what it asks to be paid of earlier documents; this is in none of its other amounts
     differences_cents : the part of `asked_cents` that corrects earlier months
     tariff_days : how many of its days are billed by the tariff, without sharing
     cancels : the document that a cancellation takes back, or a reissue replaces
@@ -65,10 +66,12 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     way: PaymentWay | None = None
     corrected: list[int] | msgspec.UnsetType = msgspec.UNSET
     refund_cents: int = 0
+    rest_cents: int = 0
 
     @classmethod
     def of(cls, issued: IssuedInvoice) -> "Document":
         """Return an invoice's summary."""
+        remainder = issued.balance.remainder if issued.balance else None
         return cls(
             number=issued.number,
             home=issued.home,
@@ -87,6 +90,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
             way=way_of(issued),
             corrected=issued.corrected_numbers if issued.billed_by else msgspec.UNSET,
             refund_cents=issued.refund_cents,
+            rest_cents=remainder.cents if remainder else 0,
         )
 
     def as_it_stands(self, item: OpenItem | None) -> Self:
@@ -97,7 +101,8 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
         if set_off_cents * self.due_cents <= 0:  # an overpayment that pays other invoices is not its own
             set_off_cents = 0
         refund_cents = max(-item.after_debit_cents, 0) if self.due_cents < 0 else 0
-        return replace(self, pay_cents=self.due_cents - set_off_cents, refund_cents=refund_cents)
+        pay_cents = self.due_cents - set_off_cents
+        return replace(self, pay_cents=pay_cents, refund_cents=refund_cents, rest_cents=item.rest_cents)
 
     @property
     def by_bank_cents(self) -> int:

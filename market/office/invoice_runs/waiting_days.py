@@ -17,7 +17,7 @@ LOOK_S: Final = 0.5
 
 
 def waiting_days(town: Town, records: Records, today: date) -> list[date]:
-    """Return the days with new readings, in months that are over and from the tariff's first day on."""
+    """Return the days to bill, in months that are over and from the tariff's first day on."""
     return town.mode.waiting_days(town, records, today)
 
 

@@ -22,6 +22,7 @@ class ListedInvoice(msgspec.Struct, frozen=True, kw_only=True):
     kept_cents : earnings that stay in the home's account; negative if earlier ones pay for it
     due_cents, pay_cents : what was due on its day of issue, before and after set-off
     by_bank_cents : what the bank moves for it, after today's set-off
+    rest_cents : what is still to pay of earlier documents, as this one asks
     last_month : the last of several months
     """
 
@@ -33,6 +34,7 @@ class ListedInvoice(msgspec.Struct, frozen=True, kw_only=True):
     due_cents: int
     pay_cents: int
     by_bank_cents: int
+    rest_cents: int
     kept_cents: int
     due_on: date
     is_correction: bool
@@ -62,6 +64,7 @@ def _listed(issued: IssuedInvoice, item: OpenItem) -> ListedInvoice:
         due_cents=shown.due_cents,
         pay_cents=issued.pay_cents,
         by_bank_cents=shown.by_bank_cents,
+        rest_cents=shown.rest_cents,
         kept_cents=shown.kept_cents,
         due_on=shown.due_on,
         is_correction=shown.is_correction,

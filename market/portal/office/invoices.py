@@ -64,7 +64,7 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    waiting_days, is_billing, billing_notes : of a market that bills on demand: the days with new readings,
+    waiting_days, is_billing, billing_notes : of a market that bills on demand: the days to bill,
         whether the service is billing them, and what it has left undone the last time
     payments : the payment status of the listed invoices by number, for staff who may see the bank's pages
     year_end : last year's 31 December, while new documents may bear that date

@@ -16,6 +16,7 @@ from market.portal.language import (
     as_sentence,
     gettext,
     lacks_sharing,
+    lacks_vat,
     language,
     locale,
     reworded,
@@ -51,12 +52,14 @@ def speak(app: Flask) -> None:
         shown_loads,
         sum_of_days,
         lacks_sharing,
+        lacks_vat,
     )
     words = (*formats.WORDS, *real_prices.WORDS, *pledges.WORDS, *price_hours.WORDS, *sentences)
     app.jinja_env.globals.update({word.__name__: word for word in words})
     app.jinja_env.globals.update(DEVICE_NAMES=NAMES)
     app.jinja_env.globals.update(axes=axes, charts=charts, language=language, locale=locale, _=gettext)
     app.jinja_env.filters.update(translated=translated, as_sentence=as_sentence, reworded=reworded)
+    app.jinja_env.filters.update(unbroken_numbers=formats.unbroken_numbers)
     app.jinja_env.finalize = with_local_day
     # Jinja wraps the globals in a ChainMap, which is slow to search and copy at each import of macros.
     shared = app.jinja_env.globals

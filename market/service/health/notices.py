@@ -28,7 +28,8 @@ def check_notices(moment: CheckMoment, records: Records) -> Iterator[Check]:
     """Yield a check that warns of overdue notice letters. Yield nothing if no letter is pending."""
     with records.change_log() as log:
         waiting = log.notices([NoticeState.TO_POST])
-    if late := sorted({each.home for each in waiting if moment.now_s - each.at_s > LATE_DAYS * DAY_S}):
+    now_s = moment.market_s if moment.town.is_simulated else moment.now_s
+    if late := sorted({each.home for each in waiting if now_s - each.at_s > LATE_DAYS * DAY_S}):
         yield NOTICES.warning(
             Message(
                 "letters have waited for over %(days)s days: %(homes)s", days=LATE_DAYS, homes=some_of(late)

@@ -27,8 +27,9 @@ PAYMENTS: Final = CheckDefinition(
     Part.MARKET,
     "bank_files",
     "The homes concerned: their invoices are neither collected nor paid out.",
-    "Mend what is named, then write the files on the page Bank files, or with `wattloom market bank-files`.",
-    task=Remedy("mend what is named, and write the bank files", page="office.bank_files.show"),
+    "Write the files on the page Bank files, or with `wattloom market bank-files`. "
+    "If a payment is held back, remove the cause first.",
+    task=Remedy("write the bank files, or see why a payment waits", page="office.bank_files.show"),
 )
 OLD_RECORDS: Final = CheckDefinition(
     Part.MARKET,

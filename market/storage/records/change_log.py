@@ -19,6 +19,7 @@ from market.storage.records.tables import (
     approval_requests,
     change_log,
     change_notices,
+    journal,
     put_rows,
     seen_in_files,
 )
@@ -152,7 +153,10 @@ class NoticeState(StrEnum):
 
 
 class ChangeNotice(msgspec.Struct, frozen=True, kw_only=True):
-    """A message that tells a customer of a new IBAN, of leaving on `last_day`, or else of a sign-in."""
+    """A message that tells a customer of a new IBAN, of leaving on `last_day`, or else of a sign-in.
+
+    In a simulation, `at_s` is by the market's clock, unlike the time of the log's entry.
+    """
 
     number: int = 0
     home: str
@@ -278,6 +282,11 @@ class ChangeLog:
         asked = select(change_notices).where(change_notices.c.state.in_([each.value for each in states]))
         rows = self._connection.execute(asked.order_by(change_notices.c.number))
         return [replace(_decode(row.notice, type=ChangeNotice), state=NoticeState(row.state)) for row in rows]
+
+    def last_duty_s(self) -> int | None:
+        """Return the time of the service's last duty, which is the present time of a simulation."""
+        at_s: int | None = self._connection.scalar(select(func.max(journal.c.at_s)))
+        return at_s
 
     def add_notices(self, notices: Iterable[ChangeNotice]) -> None:
         """Append notices."""

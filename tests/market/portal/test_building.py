@@ -375,7 +375,8 @@ def test_letters_explain_other_meters_and_the_reason_for_a_correction(town, port
     assert not lacking(letter(), "A price for this period has been corrected.")
     assert "the readings" not in letter()
 
-    staff.post(f"/office/homes/{BOB}/move", data={"last_day": str(DAYS[0]), "save": "1"})
+    moved = staff.post(f"/office/homes/{BOB}/move", data={"last_day": str(DAYS[0]), "save": "1"})
+    assert "Days that are billed again: 2024-12-31." in moved.text
     write(town)
     assert not lacking(letter(BOB), "moved out or left us, and your last day is 30 December 2024.")
     assert "A price" not in letter(BOB) + letter(ANN)

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from market.billing.bank.account_terms import follow_setting
+from market.billing.bank.arrears import find_arrears
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.invoice_balances import with_balances
 from market.billing.bank.items import Receivables
@@ -24,6 +25,7 @@ from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.documents import invoices_of, write_document
 from market.billing.invoicing.numbering import INVOICES_FOLDER, last_number
 from market.office.customers.lookup import customers_of
+from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.single_documents import DocumentService
 from market.portal.app import create_app
 from market.portal.context import Portal
@@ -49,7 +51,7 @@ def finish(work):
 def cents(text):
     """Return the first amount in a text; what the home gets is negative."""
     sign, digits = re.search(r"(you get |You get |-)?€?(\d+\.\d\d)", text).groups()
-    return int(Decimal(digits) * (-100 if sign or text.endswith(" credited") else 100))
+    return int(Decimal(digits) * (-100 if sign or text.endswith((" credited", " deducted")) else 100))
 
 
 def words(html):
@@ -176,9 +178,41 @@ def test_an_open_amount_stands_in_the_row_of_the_document_that_can_be_paid(books
     rows = books.family_rows()
     assert "Open:" not in rows[1]
     assert "No. 2 states what is left to pay" in rows[1]
-    assert "Open: €30.00" in rows[2]
-    assert words(rows[2]).endswith("€20.00 credited")
+    assert words(rows[2]).endswith("Still to pay: €30.00 , due on 8 Apr 2026 €20.00 deducted")
     assert "Still to pay 30.00 EUR" in books.pdf(2)
+    assert books.console_rows()[2][6] == "Still to pay: €30.00"
+    of_customer = books.console_rows("/office/homes/bob")
+    assert (of_customer[1][4], of_customer[2][4]) == ("No. 2 states what is left to pay", "€30.00")
+    listed = books.family.get("/money.json").json["invoices"]
+    assert [(each["rest_cents"], each["payment"]["rest_cents"]) for each in listed] == [
+        (3_000, 3_000),
+        (0, 0),
+    ]
+
+    books.invoice(1, 0)
+    assert [row[6] for row in books.console_rows().values()] == ["Set off"] * 3
+
+
+@pytest.mark.parametrize(
+    ("home", "steps", "outdated"),
+    [
+        ("bob", [(1, 3_000), (1, 1_000)], {1: "3", 2: "3"}),
+        ("bob", [(1, 3_000), (1, 3_500)], {1: "2"}),
+        ("bob", [(1, 3_000), (1, -100)], {1: "", 2: ""}),
+        ("bob", [(2, -900), (1, 4_000)], {1: "3", 2: "3"}),
+        ("bob", [None], {1: "3"}),
+        ("ann", [(1, 3_000)], {}),
+    ],
+)
+def test_a_request_for_a_transfer_is_outdated_once_later_documents_have_replaced_it(
+    books, home, steps, outdated
+):
+    books.begin(home)
+    for step in [(1, 5_000), *steps]:
+        books.invoice(*step) if step else books.reissue()
+    dispatch = Dispatch(books.town, books.records, TODAY)
+    found = {number: dispatch.outdated_request_of(f"invoice-{number}") for number in books.amounts}
+    assert {number: each.pay_with for number, each in found.items() if each is not None} == outdated
 
 
 def test_a_credit_for_an_invoice_that_is_being_collected_goes_by_bank_and_is_no_set_off(books):
@@ -194,6 +228,19 @@ def test_a_credit_for_an_invoice_that_is_being_collected_goes_by_bank_and_is_no_
     assert rows[2][6].startswith("Being paid out")
 
 
+def test_a_refund_that_has_waited_for_a_debit_is_due_only_when_that_is_booked(books):
+    books.begin("ann")
+    books.invoice(1, 5_000)
+    books.invoice(1, 3_964)
+    [order] = read_orders(books.folder)
+    debit = entry(5_000, detail(ref=order.end_to_end_id), day=str(order.day))
+    booked_on = date(2026, 4, 20)
+    finish(books.office.book(debit, day=str(booked_on)))
+    for days in (0, 3):
+        [refund] = find_arrears(Receivables(books.folder), booked_on + timedelta(days=days)).refunds
+        assert (refund.item.open_cents, refund.due_on, refund.days) == (-1_036, booked_on, days)
+
+
 STEPS = st.lists(
     st.tuples(st.just("invoice"), st.integers(1, 2), st.integers(-9_000, 9_000))
     | st.sampled_from([("statement",), ("reissue",)]),
@@ -204,6 +251,7 @@ STEPS = st.lists(
 @settings(max_examples=12, deadline=None, phases=[Phase.explicit, Phase.generate])  # shrinking is too slow
 @given(home=st.sampled_from(sorted(HOMES)), first_cents=st.integers(-9_000, 9_000), steps=STEPS)
 @example("ann", 5_000, [("invoice", 1, 3_000), ("invoice", 1, 3_500), ("invoice", 2, -900), ("statement",)])
+@example("ann", 3_846, [("invoice", 1, -5_794)])
 @example("bob", 5_000, [("reissue",), ("invoice", 2, -900), ("invoice", 1, 4_000)])
 def test_every_place_shows_the_same_amounts_of_the_same_documents(books, home, first_cents, steps):
     books.begin(home)
@@ -234,11 +282,14 @@ def test_every_place_shows_the_same_amounts_of_the_same_documents(books, home, f
         assert shown == dict.fromkeys(shown, amount)
         by_bank = as_json[number]["by_bank_cents"]
         assert cents(console[number][4]) == cents(of_home[number][4]) == by_bank
-        assert all(order.cents == by_bank for order in claims[number].orders)
+        # A credit beyond a pending debit is paid out in two parts, and the first is that of its day of issue.
+        assert {order.cents for order in claims[number].orders} <= {by_bank, as_json[number]["pay_cents"]}
         for earlier in filter(None, [api[number]["corrects"]]):
             assert re.search("(Corrected|Replaced) by no", family[earlier])
             assert re.search("(Corrected|Replaced) by no", console[earlier][0])
-        if "Open: " in family[number]:
+        if shown_open := re.search("(?:Open|Still to pay): (.*)", family[number]):
             asked = re.search(r"(?:Still to pay|To pay) \S+ EUR", pdf)[0]
-            assert cents(family[number].partition("Open: ")[2]) == cents(asked)
+            assert cents(shown_open[1]) == cents(asked)
+            assert not console[number][6].startswith(("Paid", "Set off", "Nothing"))
+        assert as_json[number]["rest_cents"] == claims[number].rest_cents
     assert sum(each["by_bank_cents"] for each in as_json.values()) == sum(books.totals.values())

@@ -18,6 +18,7 @@ from market.office.partners.utilities import LINES
 from market.portal.community_words import CHECKS, MEMBERS, ON_DEMAND, SENTENCES, member_sentences
 from market.portal.language import LOCALES, catalogue
 from market.portal.peer_to_peer_words import WITHOUT_SHARING
+from market.portal.words_without_vat import WITHOUT_VAT
 from market.service.health.work import BILLS
 from market.storage.refusals import RefusalReason
 from market.transactive.participant import Standing
@@ -62,8 +63,9 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     assert SENTENCES.keys() | ON_DEMAND.keys() | MEMBERS.keys() | WITHOUT_SHARING.keys() <= sentences, (
         "a sentence has changed; change it in community_words.py or peer_to_peer_words.py too"
     )
+    assert WITHOUT_VAT.keys() <= sentences, "a sentence has changed; change it in words_without_vat.py too"
     sentences |= {new for old, new in member_sentences(catalogue("de")).items() if old in sentences}
-    sentences |= {*SENTENCES.values(), *ON_DEMAND.values(), *WITHOUT_SHARING.values()}
+    sentences |= {*SENTENCES.values(), *ON_DEMAND.values(), *WITHOUT_SHARING.values(), *WITHOUT_VAT.values()}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert sorted(sentences - catalogue(language).keys()) == []

@@ -8,6 +8,7 @@ from flask import render_template_string
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from market.billing.pdf.invoice_trades import printed_income
 from market.portal.formats import as_shown
 from market.portal.gain import Gain
 from market.portal.money.bill_rows import bill_rows, rounded_as_on_invoice
@@ -20,8 +21,10 @@ from market.tariffs.invoice_lines import (
     TO_NEIGHBOURS,
     InvoiceLine,
     invoice_of,
+    with_producer_vat,
     with_rounded_adjustment,
 )
+from tests.market.billing.papers import issued_for
 from tests.market.portal.walks import text_of
 
 CENT_NANO = 10**7
@@ -60,6 +63,23 @@ def test_a_day_and_the_invoice_of_only_that_day_give_each_line_of_income_one_val
     shown = rounded_as_on_invoice(parts, charge - compensation, total_nano)
     assert [shown[0], shown[2], as_shown(charge - compensation)] == [*invoiced[:2], sum(invoiced[2:])]
     assert sum(shown) + as_shown(charge - compensation) == as_shown(total_nano)
+
+
+def test_a_producer_who_owes_vat_gets_the_days_adjustment_and_keeps_the_vat_and_the_total():
+    # The lines are -114.55 and 2.49 cents, and their sum is billed as -112.
+    income = [
+        InvoiceLine("income", "Fed in", Decimal(1), "kWh", None, -1_145_500_000),
+        InvoiceLine("trades", MISSED_TRADES, Decimal(0), "", None, 24_900_000),
+    ]
+    before = with_producer_vat(
+        invoice_of(SimpleNamespace(currency="EUR", vat_percent=Decimal(20)), [], income)
+    )
+    assert [line.cents for line in before.income] == [-115, 3]
+    invoice = with_rounded_adjustment(before)
+    printed = [(line.name, line.cents) for line in printed_income(issued_for(invoice, format=11))]
+    assert printed == [("Fed in", -115), ("Trade adjustment", 2), ("Rounding", 1)]
+    assert as_shown(24_900_000) == 2 * CENT_NANO
+    assert (invoice.income_vat_cents, invoice.total_cents) == (-23, -135)
 
 
 def test_a_gain_with_steered_devices_also_has_the_saving_that_the_invoice_states(app):

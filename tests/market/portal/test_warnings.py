@@ -2,18 +2,21 @@
 
 # ruff: noqa: F811 - the fixtures are imported
 
+import re
 from datetime import date
 
 import pytest
 from flask import render_template_string
+from markupsafe import Markup
 
 from market.billing.bank.checks import FieldFault
 from market.billing.customers import Customer
 from market.households.household import Household
-from market.portal.formats import money
-from market.portal.language import gettext, translated
+from market.portal.formats import money, unbroken_numbers
+from market.portal.language import catalogue, gettext, translated
 from market.service.health.files import check_customers
 from market.service.health.moment import some_of
+from market.translation import in_rappen, in_swiss_words
 from tests.market.billing.bank.office import UTILITY
 from tests.market.portal.treasurer import portal, staff  # noqa: F401 - fixtures
 from wattloom.messages import Message, figure, joined, prefixed, year_and_month
@@ -65,3 +68,21 @@ def test_german_pages_in_francs_write_amounts_and_words_as_swiss_invoices_do(app
         assert translated(figure(1_234.5, ",.1f")) == "1\N{RIGHT SINGLE QUOTATION MARK}234.5"
         assert gettext("Without VAT.") == "Ohne Mehrwertsteuer."
         assert gettext("My utility's people may open my pages").startswith("Meine Gemeinschaft")
+
+
+@pytest.mark.parametrize(("language", "span"), [("de", "7 bis 27 Rp."), ("en", "7 to 27 Rp.")])
+def test_prices_in_francs_are_in_rappen(app, language, span):
+    with app.test_request_context(headers={"Accept-Language": language}):
+        assert gettext("%(cents)s cents", cents=27) == "27 Rp."
+        assert gettext("%(lowest)s to %(highest)s cents", lowest=7, highest=27) == span
+
+
+def test_no_swiss_german_sentence_speaks_of_cents():
+    sentences = [in_swiss_words(in_rappen(german)) for german in catalogue("de").values()]
+    assert [each for each in sentences if re.search(r"\bCents?\b|Rp\.\.", each)] == []
+
+
+def test_a_printed_number_stays_on_one_line_and_its_text_stays_escaped():
+    assert unbroken_numbers("<RE-2026-0001>") == '&lt;<span class="unbroken">RE-2026-0001</span>&gt;'
+    field = Markup('<input value="RE-2026-0001">')
+    assert unbroken_numbers(field) == field

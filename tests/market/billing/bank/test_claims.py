@@ -7,12 +7,20 @@ from market.billing.bank.journal import Movement, MovementSource, Received, Writ
 from market.billing.bank.matching import share_out
 from market.billing.bank.posting import Debt, LedgerTally
 from market.billing.bank.set_off import set_off
+from market.billing.bank.successors import note_successors
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from tests.market.billing.bank.claims import ANN, DAY, book_by_hand, claim_of
 
 
 def test_a_debit_counts_as_being_collected_only_for_what_is_still_unpaid():
     assert claim_of(100, ordered_cents=100, moved_cents=30).collecting_cents == 70
+
+
+def test_a_credit_is_no_part_of_what_a_later_document_asks_for():
+    claims = [claim_of(100, ordered_cents=60), claim_of(-30, number=2, head={"corrects": 1})]
+    claims.append(claim_of(0, number=3, head={"corrects": 1, "balance": {"remainder": {"number": 1}}}))
+    note_successors([claims])
+    assert [(claim.item().pay_with, claim.rest_cents) for claim in claims] == [(3, 0), (None, 0), (None, 40)]
 
 
 @pytest.mark.parametrize(

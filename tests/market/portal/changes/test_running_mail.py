@@ -101,3 +101,4 @@ async def test_a_practice_market_sends_its_invoices_and_notices_by_itself(tmp_pa
             edit(town, "customers.yaml", OLD, NEW)
             await asyncio.to_thread(wait_for, lambda: inbox, "the notice")
     assert NEW[-4:] in inbox[0].get_content()
+    assert "21. Mai 2026" in inbox[0].get_content()
