@@ -350,7 +350,16 @@ def is_qr_iban(iban: str) -> bool:
     return compact.startswith(("CH", "LI")) and compact[4:6] in ("30", "31")
 
 
+_valid_ibans = set[int]()
+"""The hashes of the IBANs that this process has checked, which takes far longer than decoding a customer.
+
+The IBANs themselves are not kept, because their customers may be erased.
+"""
+
+
 def _require_iban(iban: str) -> None:
+    if hash(iban) in _valid_ibans:
+        return
     try:
         stdnum.iban.validate(iban)
     except ValidationError as error:
@@ -358,6 +367,7 @@ def _require_iban(iban: str) -> None:
             "%(iban)s %(reason)s; compare it with the bank's card", iban=repr(iban[:50]), reason=_fault(error)
         )
         raise WrongField("iban", what) from error
+    _valid_ibans.add(hash(iban))
 
 
 def _fault(error: ValidationError) -> Message:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -30,8 +30,11 @@ T = TypeVar("T")
 
 INDEX: Final = "invoice-index.db"
 
-VERSION: Final = 1
-"""Increase this if the tables or their meaning change. An index of another version is built again."""
+VERSION: Final = 2
+"""Increase this if the tables change, or how the balances and open items in them are computed.
+
+An index of another version is built again.
+"""
 
 MIN_DOCUMENTS = 200
 """A folder with fewer documents gets no index, because reading all of them is as fast."""
@@ -45,7 +48,8 @@ CREATE TABLE documents (number INTEGER PRIMARY KEY, stamp TEXT, home TEXT, last_
 CREATE INDEX documents_of_home ON documents (home, number, last_month);
 CREATE TABLE months (home TEXT, month TEXT, PRIMARY KEY (home, month)) WITHOUT ROWID;
 CREATE TABLE deducted (number INTEGER, month TEXT);
-CREATE TABLE orders (number INTEGER, iban TEXT, ordered_on TEXT, data BLOB);
+CREATE TABLE orders (number INTEGER, iban TEXT, ordered_on TEXT, file TEXT, data BLOB);
+CREATE INDEX orders_of_file ON orders (file, number);
 CREATE INDEX orders_of_number ON orders (number);
 CREATE INDEX orders_of_iban ON orders (iban);
 CREATE TABLE mandates (mandate TEXT PRIMARY KEY, day TEXT, number INTEGER, attempt INTEGER, data BLOB);
@@ -58,11 +62,24 @@ CREATE TABLE general (subject TEXT, is_doubt INTEGER, PRIMARY KEY (subject, is_d
 CREATE TABLE settled (number INTEGER PRIMARY KEY, batch INTEGER, tenancy TEXT, party_id TEXT,
     paid_cents INTEGER, carried_cents INTEGER);
 CREATE INDEX settled_of_batch ON settled (batch);
-CREATE TABLE tallies (debt TEXT PRIMARY KEY, number INTEGER, tally BLOB)
+CREATE TABLE debts (name TEXT PRIMARY KEY, number INTEGER);
+CREATE TABLE remembered (name TEXT PRIMARY KEY, data BLOB);
+CREATE TABLE touched (home TEXT PRIMARY KEY) WITHOUT ROWID;
+CREATE TABLE balances (account TEXT PRIMARY KEY, home TEXT, data BLOB) WITHOUT ROWID;
+CREATE INDEX balances_of_home ON balances (home);
+CREATE TABLE unpaid (number INTEGER PRIMARY KEY, home TEXT, due_on TEXT, overdue_from TEXT, data BLOB);
+CREATE INDEX unpaid_of_home ON unpaid (home);
+CREATE INDEX unpaid_by_day ON unpaid (overdue_from);
+CREATE TABLE uncounted (number INTEGER PRIMARY KEY, home TEXT);
+CREATE TABLE ordered (file TEXT, home TEXT, format INTEGER, cents INTEGER, day TEXT, ordered_on TEXT,
+    batch_id TEXT, message_id TEXT, is_awaited INTEGER, is_shown INTEGER);
+CREATE INDEX ordered_of_home ON ordered (home);
+CREATE INDEX ordered_of_file ON ordered (file, is_shown, is_awaited)
 """
 """`entries` has the journal in pieces. A piece's `subject` is its bank movement, and `links` names the
 invoices of each subject. The `general` subjects concern the bank account as a whole. `open_books` fills the
-tables `settled` and `tallies`, and `home_reminders` adds a table of its own.
+tables `settled` and `debts`, and `home_reminders` adds a table of its own. `summaries` fills the last four
+tables, in which the rows of `touched` homes are outdated. A refund has no `overdue_from`.
 """
 
 IN_LIST: Final = "IN (SELECT value FROM json_each(?))"
@@ -112,14 +129,28 @@ class Index:
         return Journal([decode(each, JournalStep) for each in found])
 
     def reopen(self, numbers: Iterable[int]) -> None:
-        """Stop treating these documents as settled, and those that were settled with them."""
+        """Stop treating these documents as settled, and those that were settled with them; touch them too."""
         batches = f"SELECT batch FROM settled WHERE number {IN_LIST}"
-        self.rows(f"DELETE FROM settled WHERE batch IN ({batches})", set(numbers))
+        chosen = set(numbers)
+        self.rows(f"DELETE FROM settled WHERE batch IN ({batches})", chosen)
+        self.rows(f"INSERT OR IGNORE INTO touched SELECT home FROM documents WHERE number {IN_LIST}", chosen)
+
+    def touch(self, homes: set[str]) -> None:
+        """Note that the accounts of these homes may have changed."""
+        self.rows("INSERT OR IGNORE INTO touched SELECT value FROM json_each(?)", homes)
+
+    def remember(self, name: str, content: bytes) -> bytes | None:
+        """Store some content, and return what it replaces; None if it is the same, or the first."""
+        [before] = self.column("SELECT data FROM remembered WHERE name = ?", name) or [None]
+        if before == content:
+            return None
+        self.insert("remembered", name, content)
+        return cast("bytes | None", before)
 
     def update(self, *, every_document: bool) -> None:
         """Add the new files, after starting afresh if known ones differ. May raise `BillingError`."""
         if self.column("PRAGMA user_version") != [VERSION]:
-            self._clear()
+            self.clear()
         bank = _stamps(self.folder / BANK, BANK_RECORD.fullmatch)  # first, because writers write these last
         listing = stamp_of(self.folder / ISSUED)
         known = dict(self.rows("SELECT name, stamp FROM stamps"))
@@ -128,7 +159,7 @@ class Index:
         banked = [_owed_numbers(name)[-1] for name in known_bank if name.startswith("owed")]
         is_in_order = new is not None and all(min(new) > each for each in banked if new)
         if new is None or not is_in_order or not known_bank.items() <= bank.items():
-            self._clear()
+            self.clear()
             new = issued_numbers(self.folder)
             known_bank = {}
         if new or bank != known_bank:
@@ -145,17 +176,20 @@ class Index:
         # A folder's time of change has a coarse clock, so it may miss a document that was just added.
         if not (every_document or has_other_names or (self.folder / ISSUED / f"{last + 1}.json").exists()):
             return set()
-        known = dict(self.rows("SELECT number, stamp FROM documents"))
+        [numbers] = self.column("SELECT json_group_array(number) FROM documents")  # quicker than rows
+        known = msgspec.json.decode(numbers, type=set[int])
         stored = issued_numbers(self.folder)
-        new = stored - known.keys()
-        if not stored >= known.keys() or min(new, default=last) < last:
+        new = stored - known
+        if not stored >= known or min(new, default=last) < last:
             return None
         issued = str(self.folder / ISSUED)
-        if every_document and any(stamp_of(f"{issued}/{n}.json") != stamp for n, stamp in known.items()):
+        stamps = self.rows("SELECT number, stamp FROM documents") if every_document else ()
+        if any(stamp_of(f"{issued}/{number}.json") != stamp for number, stamp in stamps):
             return None
         return new
 
-    def _clear(self) -> None:
+    def clear(self) -> None:
+        """Start with empty tables."""
         for table in self.column("SELECT name FROM sqlite_master WHERE type = 'table'"):
             self.rows(f"DROP TABLE {table}")
         for statement in TABLES.split(";"):
@@ -175,6 +209,7 @@ class Index:
         last_month = str(issued.months[-1]) if issued.months else None
         printed = {"number": number, "issued_on": issued.document_date, "numbers": issued.numbers or {}}
         self.insert("documents", number, stamp, issued.home, last_month, msgspec.json.encode(printed))
+        self.insert("touched", issued.home)
         for part in (extras.months or (issued,)) if extras.kind is DocumentKind.INVOICE else ():
             self.insert("months", issued.home, str(part.first.replace(day=1)))
         for instalment in extras.instalments if issued.months else ():
@@ -201,7 +236,7 @@ class Index:
     def _add_orders(self, found: tuple[Order, ...]) -> None:
         for order in found:
             data = msgspec.json.encode(order)
-            self.insert("orders", order.number, order.iban, str(order.ordered_on), data)
+            self.insert("orders", order.number, order.iban, str(order.ordered_on), order.file, data)
             rank = (order.mandate.upper(), str(order.day), order.number, order.attempt)
             later = "SELECT 1 FROM mandates WHERE mandate = ? AND (day, number, attempt) > (?, ?, ?)"
             if order.mandate and not self.rows(later, *rank):

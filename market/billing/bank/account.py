@@ -1,6 +1,6 @@
 """A customer's statement of account, shown to clerk and family; positive amounts are owed by the customer."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import date
 from enum import StrEnum
 from itertools import accumulate
@@ -147,9 +147,13 @@ def statement_of_account(books: Receivables, account: str) -> AccountStatement:
 
 
 def balances_of(books: Receivables) -> list[AccountBalance]:
-    """Return the sums of all accounts: first those with unbacked payouts, then by balance, highest first."""
-    found = [balance_of(books, each) for each in sorted(books.cases)]
-    return sorted(found, key=lambda each: (-each.unbacked_cents, -each.balance_cents))
+    """Return the sums of all accounts, `in_order_of_concern`."""
+    return in_order_of_concern(balance_of(books, each) for each in sorted(books.cases))
+
+
+def in_order_of_concern(balances: Iterable[AccountBalance]) -> list[AccountBalance]:
+    """Sort accounts by their unbacked payouts, and then by balance, highest first."""
+    return sorted(balances, key=lambda each: (-each.unbacked_cents, -each.balance_cents))
 
 
 def balance_of(books: Receivables, account: str) -> AccountBalance:

@@ -38,8 +38,17 @@ class AccountTerms(Record, frozen=True, kw_only=True):
 
     def homes_with(self, home: str) -> set[str]:
         """Return a home, and all homes that share an account with any of its tenants."""
-        accounts = {account for each, account in self.joined.items() if home_of(each) == home}
-        return {home, *(home_of(each) for each, account in self.joined.items() if account in accounts)}
+        return self._neighbours({home})
+
+    def with_related(self, homes: set[str]) -> set[str]:
+        """Return some homes, and as many others as make the accounts of all of them complete."""
+        while (more := self._neighbours(homes)) != homes:
+            homes = more
+        return homes
+
+    def _neighbours(self, homes: set[str]) -> set[str]:
+        accounts = {account for each, account in self.joined.items() if home_of(each) in homes}
+        return homes | {home_of(each) for each, account in self.joined.items() if account in accounts}
 
 
 def tenancy_name(home: str, turn: int) -> str:

@@ -93,8 +93,7 @@ def lines_of(books: Receivables) -> list[MovementLine]:
 
 def is_unanswered(item: OpenItem, today: date) -> bool:
     """Tell whether an invoice's direct debit is still missing from the statements after `STATEMENT_DAYS`."""
-    is_late = (item.expected_on or today) + timedelta(days=STATEMENT_DAYS) < today
-    return item.state is State.COLLECTING and is_late
+    return item.state is State.COLLECTING and _unanswered_from(item) <= today
 
 
 def find_arrears(books: Receivables, today: date) -> Arrears:
@@ -110,7 +109,7 @@ def find_arrears(books: Receivables, today: date) -> Arrears:
         found = Arrear(item=item, name=claim.head.customer.name, due_on=due_on, days=days)
         if item.open_cents < 0:
             refunds.append(found)
-        elif item.open_cents and _is_overdue(claim, item, today):
+        elif item.open_cents and overdue_from(claim, item) <= today:
             overdue.append(found)
             by_age_cents[sum(found.days > each for each in AGES)] += item.open_cents
         else:
@@ -135,7 +134,12 @@ def _refund_due_on(books: Receivables, item: OpenItem) -> date:
     return max([item.due_on, *booked_on])
 
 
-def _is_overdue(claim: Claim, item: OpenItem, today: date) -> bool:
-    if item.state is State.COLLECTING and not claim.undone:
-        return is_unanswered(item, today)
-    return item.due_on < today or bool(claim.undone)
+def overdue_from(claim: Claim, item: OpenItem) -> date:
+    """Return the first day on which an invoice with an open amount counts as overdue."""
+    if claim.undone:
+        return date.min
+    return _unanswered_from(item) if item.state is State.COLLECTING else item.due_on + timedelta(days=1)
+
+
+def _unanswered_from(item: OpenItem) -> date:
+    return item.expected_on + timedelta(days=STATEMENT_DAYS + 1) if item.expected_on else date.max

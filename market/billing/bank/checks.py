@@ -1,6 +1,7 @@
 """Validate the utility's and customers' bank details; each fault names a field and a remedy."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from datetime import date
 from typing import NamedTuple
@@ -197,9 +198,10 @@ def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, FieldFault]:
 
     One mandate may serve several homes: then account and date of signature are the same.
     """
+    uses = Counter(each.mandate.reference.upper() for each in homes.values() if each.mandate)
     users: dict[str, dict[str, tuple[str, date]]] = {}
     for home, each in homes.items():
-        if each.mandate is not None:
+        if each.mandate is not None and uses[each.mandate.reference.upper()] > 1:
             signed = stdnum.iban.compact(each.iban), each.mandate.signed_on
             users.setdefault(each.mandate.reference.upper(), {})[home] = signed
     faults = {}

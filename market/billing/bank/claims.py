@@ -280,6 +280,10 @@ class Claim:
         """The last payment order if no bank statement has shown it yet; otherwise None."""
         return self.orders[-1] if self.orders and self.orders[-1].end_to_end_id not in self.answered else None
 
+    def is_shown(self, order: Order) -> bool:
+        """Tell whether a statement or the ledger has shown that the bank got one of the claim's orders."""
+        return bool(self.vouched_cents) or order.end_to_end_id in self.answered
+
     def book(self, decision: Decision, movement: Movement) -> None:
         """Count this invoice's share of a movement."""
         cents, order = decision.shares[self.head.number], decision.order

@@ -6,12 +6,14 @@ no statement has shown are only asked for once more.
 
 import hashlib
 from collections.abc import Iterable
+from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from identity import files
+from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
 
 HANDED_IN: Final = "handed-in.json"
@@ -37,4 +39,10 @@ def _read(folder: Path) -> dict[str, str]:
 
 
 def _hash(folder: Path, name: str) -> str:
-    return hashlib.sha256((folder / BANK / name).read_bytes()).hexdigest()
+    file = folder / BANK / name
+    return _hash_of(file, stamp_of(file))
+
+
+@lru_cache(maxsize=32)  # pages ask until a statement shows the file
+def _hash_of(file: Path, _stamp: str) -> str:
+    return hashlib.sha256(file.read_bytes()).hexdigest()

@@ -213,6 +213,10 @@ class Journal:
             if (decision := self.decisions[movement.movement_id]).shares:
                 yield Booking(movement, decision.shares, decision.fee_cents)
 
+    def has_batch(self, names: set[str]) -> bool:
+        """Tell whether a movement names one of these batches or messages of our bank files."""
+        return any(each.batch_id in names for each in self.movements.values())
+
     def after_gaps(self) -> list[Summary]:
         """Return the statements that follow a gap: their opening balance is no other's closing balance."""
         balanced = [each for each in self.statements if None not in {each.opening_cents, each.closing_cents}]

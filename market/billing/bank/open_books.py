@@ -6,12 +6,13 @@ and reopens one as soon as a new document, order or journal entry names it.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from itertools import pairwise
 from pathlib import Path
 
 import msgspec
 
+from chaincode.api.records import split_party
 from market.billing.bank.account import unbacked_cents
 from market.billing.bank.account_terms import AccountTerms, read_terms
 from market.billing.bank.items import Claim, Contents, InvoiceHead, Receivables, Settled, read_head
@@ -34,23 +35,27 @@ def open_books(
     Balances, arrears and set-offs are those of the whole folder, and each customer's latest document is
     there. To list old entries, or to match a bank statement, use `Receivables` itself.
 
-    With `homes`, only the accounts of these homes are complete, and other homes' documents need not be read.
+    With `homes`, only the accounts of these homes and of the documents in `including` are complete, and other
+    homes' documents need not be read.
     """
     INVOICES_FOLDER.require(folder)
     waiting = read_waiting(folder)
-    wanted = {*including, *waiting.numbers, *waiting.set_off, *read_gap(folder).unbooked}
+    included = set(including)
+    wanted = {*included, *waiting.numbers, *waiting.set_off, *read_gap(folder).unbooked}
     for head in new:
         original = head.special.copy_of if head.special else None
         wanted.update(filter(None, (head.corrects, original, *head.settles)))
-    related = None
-    if homes is not None:
-        terms = terms or read_terms(folder)
-        related = set[str]().union(*map(terms.homes_with, homes))
+    terms = terms or read_terms(folder)
 
     def read(index: Index) -> Contents:
-        _settle(index)
+        related = None
+        if homes is None:  # settling reads the open documents of all homes
+            _settle(index)
+        else:
+            owners = index.column(f"SELECT home FROM documents WHERE number {IN_LIST}", included)
+            related = terms.with_related({*homes, *owners})
         unbanked = index.column("SELECT number FROM settled WHERE number > ?", last_banked(folder))
-        return _contents(index, wanted.union(unbanked), {head.number for head in new}, related)
+        return read_contents(index, wanted.union(unbanked), {head.number for head in new}, homes=related)
 
     contents = ask_index(folder, read, every_document=homes is None)
     return Receivables(folder, new=new, terms=terms, contents=contents)
@@ -64,7 +69,13 @@ def open_cents(folder: Path) -> dict[str, int]:
     return dict(found)
 
 
-def _contents(index: Index, wanted: set[int], new: set[int], homes: set[str] | None = None) -> Contents:
+def read_contents(
+    index: Index,
+    wanted: Set[int] = frozenset(),
+    new: Set[int] = frozenset(),
+    *,
+    homes: set[str] | None = None,
+) -> Contents:
     """Read the documents that are not settled or are `wanted`, and the sums of the others; or some homes'."""
     documents = "SELECT number FROM documents" + ("" if homes is None else f" WHERE home {IN_LIST}")
     of_homes = () if homes is None else (homes,)
@@ -84,16 +95,29 @@ def _contents(index: Index, wanted: set[int], new: set[int], homes: set[str] | N
     )
 
 
+def follow_tallies(index: Index) -> None:
+    """Reopen the debts whose payments on the ledger have changed, and touch their homes."""
+    file = index.folder / COUNTED
+    stamp = stamp_of(file)
+    if index.column("SELECT stamp FROM stamps WHERE name = ?", COUNTED) == [stamp]:
+        return
+    tallies = msgspec.json.encode(read_tallies(index.folder))
+    if before := index.remember("tallies", tallies):
+        decode = msgspec.json.Decoder(dict[str, tuple[int, int, int, bool]]).decode
+        changed = {name for name, _ in decode(before).items() ^ decode(tallies).items()}
+        index.reopen(index.column(f"SELECT number FROM debts WHERE name {IN_LIST}", changed))
+        index.touch({split_party(name.partition("/")[0])[1] for name in changed})
+    index.insert("stamps", COUNTED, stamp)
+
+
 def _settle(index: Index) -> None:
     """Mark the cases that have become settled, if any file has changed since the last time."""
     stamp = stamp_of(index.folder / COUNTED)
     if index.column("SELECT stamp FROM stamps WHERE name = 'settled'") == [stamp]:
         return
-    tallies = {debt: msgspec.json.encode(tally) for debt, tally in read_tallies(index.folder).items()}
-    known = index.rows("SELECT debt, number, tally FROM tallies JOIN settled USING (number)")
-    index.reopen(number for debt, number, tally in known if tallies.get(debt) != tally)
+    follow_tallies(index)
     # Without joined accounts, each account is one tenancy.
-    books = Receivables(index.folder, terms=AccountTerms(), contents=_contents(index, set(), set()))
+    books = Receivables(index.folder, terms=AccountTerms(), contents=read_contents(index))
     debts = debts_of(books)
     needed = {*_latest_and_moves(books), *(n for each in debts if not _is_posted(each) for n in _of(each))}
     needed.update(number for number, head in books.heads.items() if head.statement)  # they have no `Debt`
@@ -105,8 +129,7 @@ def _settle(index: Index) -> None:
                 sums = (claim.paid_cents, claim.head.payment.carried_cents)
                 index.insert("settled", number, min(batch), tenancy, claim.head.party_id, *sums)
     for debt in filter(_is_posted, debts):
-        name = f"{debt.party_id}/{debt.reference}"
-        index.insert("tallies", name, _of(debt)[0], msgspec.json.encode(debt.tally))
+        index.insert("debts", f"{debt.party_id}/{debt.reference}", _of(debt)[0])
     index.insert("stamps", "settled", stamp)
 
 

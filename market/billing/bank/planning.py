@@ -184,9 +184,11 @@ def preview(
 ) -> PaymentPlan:
     """Return the payment plan of the next bank files, including `new` invoices that are not stored yet."""
     invoices = [*unbanked(folder), *new]
-    return (
-        make_plan(folder, invoices, Checker(folder, customers, today, guard)) if invoices else PaymentPlan()
-    )
+    if not invoices:
+        return PaymentPlan()
+    # Pages and health checks ask about the few payments that wait, and need no other accounts.
+    books = books_for(folder, invoices, homes=None if new else ())
+    return make_plan(folder, invoices, Checker(folder, customers, today, guard), books)
 
 
 def unbanked(folder: Path, terms: AccountTerms | None = None) -> list[IssuedInvoice]:
@@ -195,7 +197,7 @@ def unbanked(folder: Path, terms: AccountTerms | None = None) -> list[IssuedInvo
     waiting = read_waiting(folder)
     numbers = set(waiting.numbers)
     if waiting.set_off:  # a payment or a return may have ended a set-off
-        claims = open_books(folder, terms=terms).claims
+        claims = open_books(folder, terms=terms, including=waiting.set_off, homes=()).claims
         numbers |= {each for each in waiting.set_off if each in claims and claims[each].unpaid_cents}
     return read_invoices(folder, (each for each in issued_numbers(folder) if each > done or each in numbers))
 
@@ -246,16 +248,19 @@ def make_plan(
 
 
 def books_for(
-    folder: Path, invoices: Sequence[IssuedInvoice], terms: AccountTerms | None = None
+    folder: Path,
+    invoices: Sequence[IssuedInvoice],
+    terms: AccountTerms | None = None,
+    *,
+    homes: Iterable[str] | None = None,
 ) -> Receivables:
-    """Return the books that `make_plan` needs for some invoices, which may not be stored yet."""
+    """Return the `open_books` that `make_plan` needs for some invoices, which may not be stored yet."""
     stored = issued_numbers(folder)
     new = [each for each in invoices if each.number not in stored]
     heads = msgspec.convert(new, list[InvoiceHead], from_attributes=True)
     last_numbers = (each.balance.last_number for each in invoices if each.balance)
-    return open_books(
-        folder, new=heads, terms=terms, including=[*(each.number for each in invoices), *last_numbers]
-    )
+    including = [*(each.number for each in invoices), *last_numbers]
+    return open_books(folder, new=heads, terms=terms, including=including, homes=homes)
 
 
 def _lacks_rest_of_run(invoice: IssuedInvoice, books: Receivables, banked: int) -> bool:

@@ -82,6 +82,16 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
     is_handed_in: bool = False
 
 
+class FileSums(NamedTuple):
+    """The number and the sum of a bank file's payments, and the days of the earliest and the latest."""
+
+    name: str
+    payments: int
+    cents: int
+    first_day: date
+    last_day: date
+
+
 class RedatedFile(NamedTuple):
     """A bank file with new dates: its payments, those held back, and those paid or reordered since."""
 
@@ -97,44 +107,39 @@ def list_files(folder: Path, *, today: date, with_notices: bool = True) -> list[
 
     Finding the notices reads the invoice of every coming debit.
     """
-    return _files_since(open_books(folder), date.min, today=today, with_notices=with_notices)
-
-
-def files_to_hand_in(books: Receivables, today: date) -> list[BankFile]:
-    """Return the files that nobody has handed to the bank, the most urgent first."""
-    ordered_on = [claim.awaited.ordered_on for claim in books.claims.values() if claim.awaited]
-    found = _files_since(books, min(ordered_on), today=today, with_notices=False) if ordered_on else []
-    return sorted((each for each in found if not each.is_handed_in), key=lambda each: each.hand_in_by)
-
-
-def _files_since(books: Receivables, since: date, *, today: date, with_notices: bool) -> list[BankFile]:
-    folder = books.folder
+    books = open_books(folder)
     stored = issued_numbers(folder)
-    listed = [each for each in orders_since(folder, since) if each.number in stored]
+    listed = [each for each in orders_since(folder, date.min) if each.number in stored]
     found = []
     by_file = sorted(listed, key=lambda each: each.file)
     for name, group in groupby(by_file, key=lambda each: each.file):
         orders = list(group)
-        day = min(each.day for each in orders)
-        cents = sum(each.cents for each in orders)
-        is_booked = _is_booked(books, orders)
-        is_handed_in = is_booked or was_handed_in(folder, name)
-        last = rules.hand_in_by(day, is_debit=cents > 0)
-        first = min(max(each.day for each in orders) - timedelta(days=rules.DEBIT_AHEAD_DAYS), last)
-        found.append(
-            BankFile(
-                name=name,
-                payments=len(orders),
-                cents=cents,
-                day=day,
-                hand_in_by=last,
-                hand_in_from=first if cents > 0 and today < first and not is_handed_in else None,
-                is_handed_in=is_handed_in,
-                is_booked=is_booked,
-                notices=_notices(folder, orders, today) if with_notices and not is_booked else [],
-            )
-        )
+        days = [each.day for each in orders]
+        sums = FileSums(name, len(orders), sum(each.cents for each in orders), min(days), max(days))
+        file = describe_file(folder, sums, today=today, is_booked=_is_booked(books, orders))
+        if with_notices and not file.is_booked:
+            file = replace(file, notices=_notices(folder, orders, today))
+        found.append(file)
     return sorted(found, key=lambda each: (each.day, each.name), reverse=True)
+
+
+def describe_file(folder: Path, sums: FileSums, *, today: date, is_booked: bool) -> BankFile:
+    """Return a file with its deadlines, but without notices."""
+    is_debit = sums.cents > 0
+    is_handed_in = is_booked or was_handed_in(folder, sums.name)
+    last = rules.hand_in_by(sums.first_day, is_debit=is_debit)
+    first = min(sums.last_day - timedelta(days=rules.DEBIT_AHEAD_DAYS), last)
+    return BankFile(
+        name=sums.name,
+        payments=sums.payments,
+        cents=sums.cents,
+        day=sums.first_day,
+        hand_in_by=last,
+        hand_in_from=first if is_debit and today < first and not is_handed_in else None,
+        is_handed_in=is_handed_in,
+        is_booked=is_booked,
+        notices=[],
+    )
 
 
 def is_announced(debit: Order, invoice: IssuedInvoice) -> bool:
@@ -219,11 +224,9 @@ def renew(folder: Path, renewal: RedatedFile, guard: PayoutLimit | None) -> None
 def _is_booked(books: Receivables, orders: Sequence[Order]) -> bool:
     if any(each.number not in books.claims for each in orders):  # it is settled, so the bank has shown it
         return True
-    claims = ((books.claims[each.number], each) for each in orders)
-    if any(claim.vouched_cents or order.end_to_end_id in claim.answered for claim, order in claims):
+    if any(books.claims[each.number].is_shown(each) for each in orders):
         return True
-    names = {name for each in orders for name in (each.batch_id, each.message_id)}
-    return any(each.batch_id in names for each in books.journal.movements.values())
+    return books.journal.has_batch({name for each in orders for name in (each.batch_id, each.message_id)})
 
 
 def _notices(folder: Path, orders: Sequence[Order], today: date) -> list[DebitNotice]:

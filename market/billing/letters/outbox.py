@@ -9,7 +9,7 @@ sees that it may not have left.
 import os
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import date
 from enum import StrEnum
@@ -123,16 +123,29 @@ def sending(folder: Path) -> Iterator[None]:
 def read_mailings(folder: Path, since: date | None) -> dict[str, Mailing]:
     """Return the recorded e-mails, and a waiting one for each other document written from `since` on."""
     found = _recorded(folder / MAIL)
-    for kind, numbers in (("invoice", issued_numbers(folder)), ("reminder", reminder_numbers(folder))):
-        for number in sorted(numbers, reverse=True) if since else ():
-            if (name := f"{kind}-{number}") not in found:
+    if since is not None:
+        found |= not_yet_tried(folder, since, found)
+    return {name: found[name] for name in sorted(found, key=split_name)}
+
+
+def not_yet_tried(folder: Path, since: date, recorded: Container[str]) -> dict[str, Mailing]:
+    """Return a waiting e-mail for each document from `since` on that is not among the `recorded` ones."""
+    found = {}
+    for kind, numbers in document_numbers(folder).items():
+        for number in sorted(numbers, reverse=True):
+            if (name := f"{kind}-{number}") not in recorded:
                 try:
-                    if written_on(folder, kind, number) < (since or date.max):
+                    if written_on(folder, kind, number) < since:
                         break  # lower numbers are older
                     found[name] = Mailing(document=name)
                 except BillingError as damage:
                     found[name] = Mailing(document=name, reason=message_of(damage))
-    return {name: found[name] for name in sorted(found, key=split_name)}
+    return found
+
+
+def document_numbers(folder: Path) -> dict[str, set[int]]:
+    """Return the numbers of all invoices and all reminders, by kind."""
+    return {"invoice": issued_numbers(folder), "reminder": reminder_numbers(folder)}
 
 
 def _recorded(folder: Path) -> dict[str, Mailing]:

@@ -75,19 +75,21 @@ class Renewed(msgspec.Struct, frozen=True, kw_only=True):
     left_out: list[int]
 
 
-def state_of(
-    town: Town, records: Records, today: date, *, with_notices: bool = True, say: Say = str
-) -> BankFilesState:
+def plan_payments(town: Town, records: Records, today: date) -> PaymentPlan:
+    """Return the plan for the payments that are in no bank file; raise `BillingError`."""
+    folder = town.invoices
+    if not unbanked(folder):
+        return PaymentPlan()
+    return preview(folder, today=today, customers=customers_of(town, records), guard=payout_limit_of(town))
+
+
+def state_of(town: Town, records: Records, today: date, *, say: Say = str) -> BankFilesState:
     """List the bank files, and the payments that are in none, without the ledger; raise `BillingError`."""
     folder = town.invoices
-    plan = (
-        preview(folder, today=today, customers=customers_of(town, records), guard=payout_limit_of(town))
-        if unbanked(folder)
-        else PaymentPlan()
-    )
+    plan = plan_payments(town, records, today)
     return BankFilesState(
         today=today,
-        files=renewing.list_files(folder, today=today, with_notices=with_notices),
+        files=renewing.list_files(folder, today=today),
         ready=_payments(plan.ready),
         waiting=_waiting(plan.waiting, say),
         is_held=read_gap(folder).held_since_s is not None,

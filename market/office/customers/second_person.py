@@ -111,7 +111,7 @@ def unapproved_ibans(town: Town, records: Records, in_file: Mapping[str, Custome
     found: dict[str, list[str]] = defaultdict(list)
     with records.change_log() as log:
         # This comes first: an IBAN that somebody logs meanwhile is then in one of the two.
-        seen = log.seen(ChangeSubject.CUSTOMER) if log.seen(ChangeSubject.UTILITY) else None
+        seen = log.seen(ChangeSubject.CUSTOMER) if in_file and log.seen(ChangeSubject.UTILITY) else None
         for change in log.unapproved():
             found[change.home].append(change.unapproved_iban)
     not_logged = {

@@ -4,13 +4,14 @@ Only what has happened is stored: the attempts to e-mail a document, and that it
 is derived here, so that no change of an address or a setting can take a document out of all lists.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -19,11 +20,13 @@ from market.billing.bank.claims import Claim
 from market.billing.bank.open_books import open_books
 from market.billing.bank.outdated_requests import OutdatedRequest, asks_for_transfer, outdated_request
 from market.billing.bank.planning import read_invoices
+from market.billing.bank.summaries import to_transfer_cents
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
+from market.billing.index import stamp_of
 from market.billing.invoicing.documents import pdf_of
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.numbering import issued_numbers
+from market.billing.invoicing.numbering import ISSUED, REMINDERS
 from market.billing.letters import outbox, reminders
 from market.billing.letters.outbox import MAIL, Mailing, MailState
 from market.billing.pdf.logo import logo_of
@@ -31,6 +34,7 @@ from market.office.customers.lookup import customers_of
 from market.storage.folder import Town
 from market.storage.mail import ascii_address
 from market.storage.records import Records
+from market.storage.size_cache import SizeCache
 from wattloom.messages import Message, Remedy, message_of
 
 DAMAGED: Final = ".damaged"
@@ -47,6 +51,15 @@ class DamagedDocuments(BillingError):
         super().__init__(Message("%(files)s: is lost or damaged", files=names, remedy=remedy))
 
 
+class _Notes(NamedTuple):
+    """What the folder `MAIL` says about documents. The `delivered` ones need no further look."""
+
+    recorded: dict[str, Mailing]
+    printed: set[str]
+    suspects: set[str]
+    delivered: set[str]
+
+
 @dataclass
 class Dispatch:
     """Tells what becomes of a market's documents on the day `today`. Its methods may raise `BillingError`.
@@ -60,24 +73,24 @@ class Dispatch:
 
     def states(self) -> list[Mailing]:
         """Return every invoice and reminder with its state, by kind and number."""
+        notes = self._read_notes()
+        untried = self._untried(notes)
+        by_kind = outbox.document_numbers(self.town.invoices)
+        names = (f"{kind}-{number}" for kind, numbers in by_kind.items() for number in sorted(numbers))
+        return [self._state_of(name, notes, untried) for name in names]
+
+    def count_undelivered(self, cache: SizeCache) -> Counter[MailState]:
+        """Count the states of the documents that are neither sent nor printed."""
         folder = self.town.invoices
-        mailings = self._mailings()
-        printed = outbox.printed_documents(folder)
-        suspects = {file.stem for file in (folder / MAIL).glob(f"*{DAMAGED}")}
-        found = []
-        for kind, numbers in (
-            ("invoice", issued_numbers(folder)),
-            ("reminder", reminders.reminder_numbers(folder)),
-        ):
-            for name in (f"{kind}-{number}" for number in sorted(numbers)):
-                mailing = mailings.get(name) or Mailing(document=name, state=MailState.BY_POST)
-                if mailing.state is MailState.SENT:
-                    found.append(mailing)
-                elif name in printed and not (name in suspects and self._is_damaged(name)):
-                    found.append(replace(mailing, state=MailState.PRINTED, reason=""))
-                else:
-                    found.append(self._undelivered(mailing, is_suspect=name in suspects))
-        return found
+        notes = cache.until_changed("notes of mail", stamp_of(folder / MAIL), self._read_notes)
+        stamps = [stamp_of(folder / name) for name in (MAIL, ISSUED, REMINDERS)]
+        untried, names, by_post = cache.until_changed(
+            "undelivered", (stamps, self.town.mail), lambda: self._find_undelivered(notes)
+        )
+        counts = Counter(self._state_of(name, notes, untried).state for name in names)
+        counts[MailState.BY_POST] += by_post
+        del counts[MailState.PRINTED]  # its PDF was suspect, but is whole
+        return counts
 
     def offered(self) -> list[Mailing]:
         """Return the documents for which an e-mail is to be tried. The attempt stores its outcome."""
@@ -184,6 +197,41 @@ class Dispatch:
         settings = self.town.mail
         return outbox.read_mailings(self.town.invoices, settings.invoices_from if settings else None)
 
+    def _read_notes(self) -> _Notes:
+        folder = self.town.invoices
+        recorded = outbox.read_mailings(folder, None)
+        printed = outbox.printed_documents(folder)
+        suspects = {file.stem for file in (folder / MAIL).glob(f"*{DAMAGED}")}
+        sent = {name for name, each in recorded.items() if each.state is MailState.SENT}
+        return _Notes(recorded, printed, suspects, delivered=sent | (printed - suspects))
+
+    def _untried(self, notes: _Notes) -> dict[str, Mailing]:
+        """Return the documents that are to be offered to a mail server for the first time."""
+        since = self.town.mail.invoices_from if self.town.mail else None
+        return outbox.not_yet_tried(self.town.invoices, since, notes.recorded) if since else {}
+
+    def _find_undelivered(self, notes: _Notes) -> tuple[dict[str, Mailing], set[str], int]:
+        """Return the untried e-mails, the undelivered documents to look at, and the number of the rest.
+
+        The rest are invoices of which nothing is noted. They go by post whatever else changes.
+        """
+        untried = self._untried(notes)
+        by_kind = outbox.document_numbers(self.town.invoices)
+        invoices = {f"invoice-{number}" for number in by_kind["invoice"]} - notes.delivered
+        letters = {f"reminder-{number}" for number in by_kind["reminder"]} - notes.delivered
+        unnoted = invoices.difference(notes.recorded, notes.suspects, untried)
+        return untried, (invoices - unnoted) | letters, len(unnoted)
+
+    def _state_of(self, name: str, notes: _Notes, untried: dict[str, Mailing]) -> Mailing:
+        mailing = notes.recorded.get(name) or untried.get(name)
+        mailing = mailing or Mailing(document=name, state=MailState.BY_POST)
+        is_suspect = name in notes.suspects
+        if mailing.state is MailState.SENT:
+            return mailing
+        if name in notes.printed and not (is_suspect and self._is_damaged(name)):
+            return replace(mailing, state=MailState.PRINTED, reason="")
+        return self._undelivered(mailing, is_suspect=is_suspect)
+
     def _undelivered(self, mailing: Mailing, *, is_suspect: bool) -> Mailing:
         """Return the state of a document that is neither sent nor printed."""
         name = mailing.document
@@ -215,5 +263,4 @@ class Dispatch:
 
     @cached_property
     def _to_transfer_cents(self) -> dict[int, int]:
-        items = open_books(self.town.invoices).items()
-        return {item.number: item.open_cents - item.collecting_cents for item in items}
+        return to_transfer_cents(self.town.invoices)

@@ -5,6 +5,7 @@ import re
 import zipfile
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
@@ -12,9 +13,9 @@ from market.billing.bank.matching import numbers_in
 from market.billing.bank.planning import read_invoices
 from market.billing.bank.swiss import referenced_numbers
 from market.billing.bills.key import BillingError
-from market.billing.index import folder_stamps
+from market.billing.index import stamp_of
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
+from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, issued_numbers
 from market.billing.invoicing.ranges import printed_in, read_printed
 from market.office.customers.search import matching_homes
 from market.office.invoice_runs.report import Document
@@ -34,12 +35,18 @@ class Sent(NamedTuple):
 
     number: int
     home: str
-    pdf: Path
+    folder: Path
+    file_name: str
+
+    @property
+    def pdf(self) -> Path:
+        """The path of its PDF."""
+        return self.folder / self.file_name
 
     @property
     def month(self) -> str:
         """The name of its folder, such as 2026-03."""
-        return self.pdf.parts[-2]
+        return self.folder.name
 
 
 class Listed(Document, frozen=True, kw_only=True):
@@ -49,17 +56,24 @@ class Listed(Document, frozen=True, kw_only=True):
     file: str
 
 
-def sent_invoices(town: Town, only: set[int] | None = None) -> list[Sent]:
+def sent_invoices(town: Town, only: set[int] | None = None, cache: SizeCache | None = None) -> list[Sent]:
     """Return all invoices, or `only` those with some numbers, the newest first."""
     folder = town.invoices
     INVOICES_FOLDER.require(folder)
+    cache = cache or SizeCache()
     numbers = issued_numbers(folder) if only is None else issued_numbers(folder) & only
     found = []
     for month in filter(Path.is_dir, folder.glob("????-??")):
-        names = filter(None, map(PDF.fullmatch, os.listdir(month)))  # noqa: PTH208 - paths are slow
-        wanted = (name for name in names if int(name["number"]) in numbers)
-        found += [Sent(int(name["number"]), name["home"], month / name[0]) for name in wanted]
+        pdfs = cache.until_changed(month, stamp_of(month), partial(_pdfs_in, month))
+        found += [each for each in pdfs if each.number in numbers]
     return sorted(found, reverse=True)
+
+
+def _pdfs_in(month: Path) -> list[Sent]:
+    """Return the PDFs in a month's folder, the oldest first. A crash may have left one without a record."""
+    names = (name for name in os.listdir(month) if name.endswith(".pdf"))  # noqa: PTH208 - paths are slow
+    matches = filter(None, map(PDF.fullmatch, names))
+    return sorted(Sent(int(match["number"]), match["home"], month, match[0]) for match in matches)
 
 
 def sent_invoice(town: Town, number: int) -> Sent | None:
@@ -67,7 +81,7 @@ def sent_invoice(town: Town, number: int) -> Sent | None:
     with suppress(BillingError):
         [issued] = read_invoices(town.invoices, [number])
         if (pdf := town.invoices / listed_of(issued).file).is_file():
-            return Sent(number, issued.home, pdf)
+            return Sent(number, issued.home, pdf.parent, pdf.name)
     return next(iter(sent_invoices(town, {number})), None)
 
 
@@ -77,7 +91,9 @@ def find_invoices(town: Town, records: Records, query: str, cache: SizeCache | N
     A month such as 2026-03 narrows the search, unless the search quotes a payment reference.
     """
     cache = cache or SizeCache()
-    invoices = cache.until_changed("sent invoices", folder_stamps(town.invoices), lambda: sent_invoices(town))
+    folders = (town.invoices / ISSUED, *sorted(town.invoices.glob("????-??")))
+    stamps = list(map(stamp_of, folders))
+    invoices = cache.until_changed("sent invoices", stamps, lambda: sent_invoices(town, cache=cache))
     numbers = _quoted_numbers(town, query)
     if numbers and (quoted := [each for each in invoices if each.number in numbers]):
         return quoted

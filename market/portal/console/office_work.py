@@ -10,9 +10,8 @@ from typing import Final
 
 import msgspec
 
-from market.billing.bank.arrears import find_arrears
 from market.billing.bank.items import State
-from market.billing.bank.open_books import open_books
+from market.billing.bank.summaries import summarise_arrears
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.index import folder_stamps, stamp_of
 from market.billing.invoicing.numbering import ISSUED
@@ -22,11 +21,12 @@ from market.office.customers.lookup import CUSTOMERS, account_holders
 from market.office.customers.second_person import waiting_for_approval
 from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.changed_months import NOTE, changed_months
-from market.office.invoice_runs.report import LAST_RUN, last_run, unfinished_run
+from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.portal.context import Portal
 from market.portal.office.approvals import colleagues_to_confirm, requests_of_account
 from market.portal.office.bank_files import waiting_bank_files
 from market.portal.office.held_readings import count_held_readings
+from market.portal.office.invoices import cached_last_run
 from market.portal.people.access import may_open
 from market.storage.last_backup import last_invoice
 from market.storage.records.change_log import NoticeState
@@ -100,7 +100,9 @@ def waiting_work(portal: Portal) -> dict[str, int]:
 
 
 def _new_ibans(portal: Portal) -> dict[str, int]:
-    customers = account_holders(portal.town, portal.records)
+    with portal.records.change_log() as log:
+        has_new_ibans = bool(log.unapproved())
+    customers = account_holders(portal.town, portal.records) if has_new_ibans else {}
     return {"new_ibans": len(waiting_for_approval(portal.records, customers))}
 
 
@@ -110,7 +112,7 @@ def _late_corrections(portal: Portal) -> dict[str, int]:
 
 
 def _invoice_work(portal: Portal) -> dict[str, int]:
-    run = last_run(portal.town)
+    run = cached_last_run(portal)
     return {
         "held_invoices": len({each.home for each in run.held}) if run else 0,
         "months_to_correct": len(changed_months(portal.town, portal.records)),
@@ -123,21 +125,24 @@ def _payments_waiting(portal: Portal) -> dict[str, int]:
 
 def _bank_work(portal: Portal) -> dict[str, int]:
     """Count the lists of the page Bank, without the payments that wait for a bank file or for approval."""
-    arrears = find_arrears(open_books(portal.town.invoices), portal.today())
+    arrears = summarise_arrears(portal.town.invoices, portal.today())
     elsewhere = waiting_numbers(portal.town.invoices) | awaiting_approval(portal.records)
-    overdue = [each.item for each in arrears.overdue if each.item.number not in elsewhere]
+    overdue = [each for each in arrears.overdue if each.number not in elsewhere]
     returned = sum(item.state is State.RETURNED for item in overdue)
     return {
         "returned_debits": returned,
         "overdue_invoices": len(overdue) - returned,
-        "refunds_due": sum(each.item.number not in elsewhere for each in arrears.refunds),
-        "movements_in_doubt": len(arrears.in_doubt),
+        "refunds_due": sum(each.number not in elsewhere for each in arrears.refunds),
+        "movements_in_doubt": arrears.movements_in_doubt,
     }
 
 
 def _document_work(portal: Portal) -> Counter[str]:
-    states = Dispatch(portal.town, portal.records, portal.today()).states()
-    return Counter(DOCUMENT_WORK[each.state] for each in states if each.state in DOCUMENT_WORK)
+    undelivered = Dispatch(portal.town, portal.records, portal.today()).count_undelivered(portal.by_size)
+    counts = Counter[str]()
+    for state, kind in DOCUMENT_WORK.items():
+        counts[kind] += undelivered[state]
+    return counts
 
 
 def _notices_to_post(portal: Portal) -> dict[str, int]:

@@ -4,8 +4,8 @@ import msgspec
 from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.billing.bank.account import AccountBalance, AccountStatement, balances_of
-from market.billing.bank.open_books import open_books
+from market.billing.bank.account import AccountBalance, AccountStatement
+from market.billing.bank.summaries import all_balances
 from market.billing.bills.key import BillingError
 from market.billing.index import folder_stamps
 from market.office.approvals.service import hold_join
@@ -34,7 +34,7 @@ def accounts() -> PageResponse[Balances]:
     portal = the_portal()
     folder = portal.town.invoices
     stamps = folder_stamps(folder)
-    found = portal.by_size.until_changed("balances", stamps, lambda: balances_of(open_books(folder)))
+    found = portal.by_size.until_changed("balances", stamps, lambda: all_balances(folder))
     if sought := request.args.get("q", "").strip():
         homes = matching_homes(portal.town, portal.records, sought, portal.by_size)
         by_customer = [each for each in found if not homes.isdisjoint(each.homes)]

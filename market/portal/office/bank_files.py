@@ -10,9 +10,9 @@ from flask import Blueprint, Response, abort, redirect, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.bookkeeping import Export
-from market.billing.bank.open_books import open_books
 from market.billing.bank.orders import FILE, read_file
-from market.billing.bank.renewing import BankFile, files_to_hand_in
+from market.billing.bank.renewing import BankFile
+from market.billing.bank.summaries import files_to_hand_in
 from market.billing.bills.key import BillingError
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
@@ -153,13 +153,14 @@ def waiting_bank_files() -> list[BankFile]:
     portal = the_portal()
     folder, today = portal.town.invoices, portal.today()
     try:
-        return portal.by_size.until_changed(
+        waiting = portal.by_size.until_changed(
             "files to hand in",
             (stamp_of(folder / BANK), today),
-            lambda: files_to_hand_in(open_books(folder), today) if (folder / BANK).is_dir() else [],
+            lambda: files_to_hand_in(folder, today) if (folder / BANK).is_dir() else [],
         )
     except BillingError:  # the page Bank files says why
         return []
+    return [each.file for each in waiting]
 
 
 def _export() -> Export:

@@ -14,10 +14,10 @@ from flask.typing import ResponseReturnValue
 from market.billing.bank.claims import OpenItem
 from market.billing.bank.open_books import open_books
 from market.billing.bills.key import BillingError
-from market.billing.index import folder_stamps
+from market.billing.index import folder_stamps, stamp_of
 from market.billing.invoicing.numbering import InvoicesBusy, last_number
 from market.billing.invoicing.table_files import read_table
-from market.office.bank.bank_files import state_of
+from market.office.bank.bank_files import plan_payments
 from market.office.customers.lookup import customers_of
 from market.office.customers.search import customers_version
 from market.office.documents.invoice_list import (
@@ -33,13 +33,13 @@ from market.office.documents.invoice_list import (
 from market.office.invoice_runs.drafts import draft_pdf, read_draft
 from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, forget_preview, latest_job
-from market.office.invoice_runs.report import RunReport, last_run
+from market.office.invoice_runs.report import LAST_RUN, RunReport, last_run
 from market.office.invoice_runs.waiting_days import ask_for_bills, waiting_days
 from market.office.invoice_runs.year_end import year_end
 from market.portal import answers
 from market.portal.answers import PageResponse, download
 from market.portal.console.words import ConsoleError
-from market.portal.context import the_account, the_portal
+from market.portal.context import Portal, the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
 from market.portal.paging import page_of
@@ -102,7 +102,7 @@ def invoices() -> PageResponse[InvoicesPage]:
         billing_notes=rounds.notes,
         year_end=year_end(town.invoices, the_portal().today()),
         job=_job(),
-        last_run=last_run(town),
+        last_run=cached_last_run(the_portal()),
         found=len(found),
         page=page.number,
         pages=page.pages,
@@ -208,6 +208,12 @@ def packed() -> Response:
     return answer
 
 
+def cached_last_run(portal: Portal) -> RunReport | None:
+    """Return the report of the last run, which has a line for each home. Do not change it."""
+    stamp = stamp_of(portal.town.invoices / LAST_RUN)
+    return portal.by_size.until_changed("last run", stamp, partial(last_run, portal.town))
+
+
 def _found() -> list[Sent]:
     portal = the_portal()
     return find_invoices(portal.town, portal.records, request.args.get("q", "")[:130], portal.by_size)
@@ -241,12 +247,12 @@ def _count_waiting(run: RunReport) -> int:
     portal = the_portal()
     town = portal.town
     inputs = folder_stamps(town.invoices), customers_version(town, portal.records), portal.today()
-    read_state = partial(state_of, town, portal.records, portal.today(), with_notices=False)
+    make_plan = partial(plan_payments, town, portal.records, portal.today())
     try:
-        state = portal.by_size.until_changed("bank files", inputs, read_state)
+        plan = portal.by_size.until_changed("payments", inputs, make_plan)
     except BillingError:  # the page Bank files says why; invoices can still be found
         return len(run.payments_waiting)
-    return len(state.waiting) + len(state.ready)
+    return len(plan.waiting) + len(plan.ready)
 
 
 @bp.app_template_global()

@@ -6,10 +6,9 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final
 
-from market.billing.bank.arrears import STATEMENT_DAYS, find_arrears, is_unanswered
-from market.billing.bank.open_books import open_books
+from market.billing.bank.arrears import STATEMENT_DAYS, is_unanswered
 from market.billing.bank.posting import COUNTED
-from market.billing.bank.renewing import files_to_hand_in
+from market.billing.bank.summaries import files_to_hand_in, summarise_arrears
 from market.billing.bills.key import BillingError
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK, ISSUED
@@ -61,17 +60,13 @@ def check_bank(moment: CheckMoment) -> Iterator[Check]:
 
 def _deadlines(folder: Path, today: date) -> Check:
     try:
-        books = open_books(folder)
-        waiting = files_to_hand_in(books, today)
+        waiting = files_to_hand_in(folder, today)
     except BillingError:  # the check `bank_statements` names the damaged file
         return HANDING_IN.ok(Message("no deadline is known"))
-    written_on = {
-        order.file: order.ordered_on
-        for order in books.orders.values()
-        if books.heads[order.number].format >= ASKS_FOR_CONFIRMATION
-    }
-    days_left = {each.name: (each.hand_in_by - today).days for each in waiting}
-    urgent = [each for each in waiting if each.name in written_on and days_left[each.name] <= WARNING_DAYS]
+    written_on = {each.file.name: each.written_on for each in waiting}
+    files = [each.file for each in waiting if each.format >= ASKS_FOR_CONFIRMATION]
+    days_left = {each.name: (each.hand_in_by - today).days for each in files}
+    urgent = [each for each in files if days_left[each.name] <= WARNING_DAYS]
     if not urgent:
         return HANDING_IN.ok(Message("no deadline is near"))
     # A refund is due at once, and the clerk who has just written it needs no alarm.
@@ -86,9 +81,9 @@ def _deadlines(folder: Path, today: date) -> Check:
 @lru_cache(maxsize=1)
 def _statements(folder: Path, today: date, _changed_ns: tuple[int, ...]) -> Check:
     """Check the bank statements; cached, because anybody may ask and reading the books takes time."""
-    found = find_arrears(open_books(folder), today)
+    found = summarise_arrears(folder, today)
     until = found.statements_until
-    if late := [each.item for each in found.overdue if is_unanswered(each.item, today)]:
+    if late := [each for each in found.overdue if is_unanswered(each, today)]:
         oldest = min(each.expected_on or today for each in late)
         numbers = some_of([each.number for each in late])
         return STATEMENTS.warning(
@@ -98,7 +93,7 @@ def _statements(folder: Path, today: date, _changed_ns: tuple[int, ...]) -> Chec
                 invoices=numbers,
             )
         )
-    long_due = (each.item for each in found.overdue if each.days > STATEMENT_DAYS)
+    long_due = (each for each in found.overdue if (today - each.due_on).days > STATEMENT_DAYS)
     if unseen := [each.number for each in long_due if each.due_on > (until or date.min)]:
         return STATEMENTS.warning(
             Message(

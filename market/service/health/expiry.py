@@ -17,10 +17,11 @@ from market.billing.bank.checks import has_lapsed
 from market.billing.bank.order_lookup import last_debits
 from market.billing.bank.pain import Collected, last_collections
 from market.billing.bills.key import BillingError
+from market.billing.customers import Mandate
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
 from market.households.household import Household
-from market.office.customers.lookup import CUSTOMERS, customers_of
+from market.office.customers.lookup import CUSTOMERS, customers_in_file, homes_customers
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
 from market.storage.folder import GRID_OPERATOR, MEMBER_KEYS, Town
@@ -129,8 +130,10 @@ def check_expiry(
     if views is not None and town.settings.has_agenda:
         # Mandates are announced months before they end, so the cache's own expiry is soon enough.
         yield from cache.of_homes("agents", today, lambda: list(_agent_mandates(moment, views, present)))
-    inputs = today, stamp_of(town.path / CUSTOMERS), stamp_of(town.invoices / BANK)
-    yield from cache.of_homes("mandates", inputs, lambda: list(_sepa_mandates(moment, records, present)))
+    inputs = today, stamp_of(town.path / CUSTOMERS)
+    old = cache.of_homes("old mandates", inputs, lambda: _old_mandates(moment, records, present))
+    bank = stamp_of(town.invoices / BANK)
+    yield from cache.get("mandates", (today, old, bank), lambda: list(_sepa_mandates(moment, old)))
     yield from _api_tokens(moment)
 
 
@@ -170,19 +173,25 @@ def _agent_mandates(moment: CheckMoment, views: Views, homes: Sequence[str]) -> 
         )
 
 
-def _sepa_mandates(moment: CheckMoment, records: Records, homes: Sequence[str]) -> Iterator[Check]:
+def _old_mandates(moment: CheckMoment, records: Records, homes: Sequence[str]) -> dict[str, Mandate]:
+    """Return the SEPA mandates that will soon have lapsed unless the market has used them, by home."""
+    soon = moment.today + timedelta(days=NOTICE_DAYS)
+    try:
+        customers = homes_customers(moment.town, records) if customers_in_file(moment.town) else {}
+    except BillingError:  # the check `customers` reports this
+        return {}
+    mandates = {home: mandate for home in homes if home in customers and (mandate := customers[home].mandate)}
+    return {home: each for home, each in mandates.items() if has_lapsed(each, soon, last_used_on=None)}
+
+
+def _sepa_mandates(moment: CheckMoment, old: dict[str, Mandate]) -> Iterator[Check]:
     """Warn of mandates that will lapse. After that, the check `bank_files` names a debit that waits."""
     soon = moment.today + timedelta(days=NOTICE_DAYS)
     folder = moment.town.invoices
     try:
-        customers = customers_of(moment.town, records).homes
-        mandates = {
-            home: mandate for home in homes if home in customers and (mandate := customers[home].mandate)
-        }
-        old = {home: each for home, each in mandates.items() if has_lapsed(each, soon, last_used_on=None)}
         is_banked = old and (folder / BANK).is_dir()
         collected = _last_collections(folder, (folder / BANK).stat().st_mtime_ns) if is_banked else {}
-    except BillingError:  # the checks `customers` and `bank_statements` report this
+    except BillingError:  # the check `bank_statements` reports this
         return
     lapsing = []
     for home, mandate in old.items():

@@ -2,11 +2,9 @@
 
 from collections.abc import Iterator
 from datetime import date
-from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
-from chaincode.api.records import decode, encode
 from market.billing.bank.planning import preview
 from market.billing.bank.waiting import WAITING
 from market.billing.customers import MarketCustomers
@@ -64,12 +62,9 @@ def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
         return moment.cache.of_homes("payments", inputs, check_waiting)
 
     def check_waiting() -> Check:
-        customers = encode(customers_of(moment.town, records))
         actions = [request.action for request in waiting_requests(records)]
-        asked = frozenset(
-            number for action in actions if isinstance(action, Payouts) for number in action.invoices
-        )
-        return _waiting(folder, moment.today, customers, asked, (folder / BANK).stat().st_mtime_ns)
+        asked = {number for action in actions if isinstance(action, Payouts) for number in action.invoices}
+        return _waiting(folder, moment.today, customers_of(moment.town, records), asked)
 
     if (folder / BANK).is_dir():
         yield PAYMENTS.run(probe)
@@ -82,11 +77,9 @@ def _approvers(town: Town) -> Check:
     return APPROVERS.ok(Message("%(count)s people can approve payouts", count=len(people)))
 
 
-@lru_cache(maxsize=1)
-def _waiting(folder: Path, today: date, customers: bytes, asked: frozenset[int], _changed_ns: int) -> Check:
-    """Check waiting payments; cached, because anybody may ask and years of invoices are slow to read."""
-    plan = preview(folder, today=today, customers=decode(customers, MarketCustomers))
-    plan.hold_for_approval(set(asked))
+def _waiting(folder: Path, today: date, customers: MarketCustomers, asked: set[int]) -> Check:
+    plan = preview(folder, today=today, customers=customers)
+    plan.hold_for_approval(asked)
     problems = [each.message for each in plan.waiting[:NAMED]]
     if (more := len(plan.waiting) - NAMED) > 0:
         problems.append(Message("%(count)s more payments wait", count=more))

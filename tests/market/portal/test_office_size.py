@@ -9,13 +9,16 @@ from msgspec.structs import replace
 from market.billing import index
 from market.billing.bank import open_books
 from market.billing.bank.planning import read_invoices
+from market.billing.bank.waiting import WaitingList, write_waiting
 from market.billing.customers import Customer
 from market.households.household import Household
 from market.office.customers import search
 from market.office.documents import invoice_list
+from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.report import RunReport, keep_run
 from market.portal.office import invoices
 from market.portal.people.accounts import Role
+from market.service.health import checks
 from tests.market.billing.bank.office import issue
 from tests.market.portal.api_client import caller, make_token
 from tests.market.portal.bank_office import COLLECTED, confirmed, open_office, signed_in, upload
@@ -106,6 +109,56 @@ def test_further_pages_that_name_customers_read_none_of_them(office, monkeypatch
 
     office.portal.records.put_households((), customers={"home7": Customer(name="Eva Neu")})
     assert ">Eva Neu<" in staff.get("/office/homes/home7/move").text
+
+
+def rename_bob(office, _staff):
+    records = office.portal.records
+    records.put_households((), customers={"bob": replace(records.customers()["bob"], name="Robert Neu")})
+    (office.town.path / "customers.yaml").touch()
+
+
+def book_debits(_office, staff):
+    confirmed(staff, "statement", file=upload(COLLECTED))
+
+
+def charge_again(office, _staff):
+    add_invoice(office, 31, "home3")
+
+
+def hand_in(_office, staff):
+    staff.post("/office/bank-files", data={"confirms": "yes", "handed_in": "debits-1-2.xml"})
+
+
+@pytest.mark.parametrize("has_waiting_payment", [False, True])
+@pytest.mark.parametrize(
+    ("change", "changed"),
+    [(rename_bob, set()), (book_debits, {1, 2}), (charge_again, {3, 31}), (hand_in, set())],
+)
+def test_after_a_change_the_pages_and_checks_read_only_the_changed_homes(
+    office, monkeypatch, change, changed, has_waiting_payment
+):
+    def show_pages():
+        for path in ("/office/invoices", "/office/accounts"):
+            assert staff.get(path).status_code == 200
+        return {each["name"] for each in staff.get("/console.json").json["checks"]}
+
+    folder = office.town.invoices
+    (folder / "bank/owed-3-30.json").write_text('{"reference": "invoices-3-30", "owed_nano": {}}')
+    write_waiting(folder, WaitingList(numbers=frozenset({9} if has_waiting_payment else ())))
+    monkeypatch.setattr(checks, "FRESH_S", 0)
+    staff = signed_in(office, Role.STAFF)
+    show_pages()
+    change(office, staff)
+    documents = count_calls(monkeypatch, open_books, "read_head")
+    stamps = count_calls(monkeypatch, index, "stamp_of")
+    mails = count_calls(monkeypatch, Dispatch, "_state_of")
+
+    assert {"bank_deadlines", "bank_statements", "bank_files"} <= show_pages()
+    listed = {3, 30, 31} if change is charge_again else {29, 30}
+    needed = changed | listed | ({9} if has_waiting_payment else set())
+    assert {call.args[1] for call in documents.call_args_list} == needed
+    assert not any(str(call.args[0]).endswith("issued/20.json") for call in stamps.call_args_list)
+    assert mails.call_count == 0
 
 
 def test_a_payment_a_new_name_and_a_new_invoice_show_at_once(office):

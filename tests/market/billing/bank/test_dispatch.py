@@ -19,6 +19,7 @@ from market.office.bank.reminders import write_reminders
 from market.office.documents import by_post
 from market.office.documents.dispatch import DamagedDocuments, Dispatch
 from market.office.documents.mailing import PostRoom
+from market.storage.size_cache import SizeCache
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, Office, issue
 from tests.market.billing.bank.statements import transfer
 from tests.market.portal.mail_server import mail_server
@@ -158,6 +159,8 @@ class Month:
         assert all(part.get_content().rstrip().endswith(b"%%EOF") for part in attached)
         reached = self.printed + Counter(part.get_filename().removesuffix(".pdf") for part in attached)
         states = self.dispatch.states()
+        undelivered = (each.state for each in states if each.state not in ("sent", "printed"))
+        assert self.dispatch.count_undelivered(SizeCache()) == Counter(undelivered)
         waiting = [each.document for each in states if each.state in {"waiting", "damaged"}]
         waiting += names(to_print(self.office, self.today))
         documents = [f"invoice-{number}" for number in range(1, self.invoices + 1)]

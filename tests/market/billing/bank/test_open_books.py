@@ -22,6 +22,8 @@ from market.billing.bank.items import Receivables
 from market.billing.bank.open_books import open_books, open_cents
 from market.billing.bank.renewing import list_files
 from market.billing.bank.reserves import reservations_of
+from market.billing.bank.summaries import ArrearsSummary, all_balances, files_to_hand_in, summarise_arrears
+from market.billing.bank.waiting import WaitingList, write_waiting
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import invoiced_months, invoices_of, read_issued
 from market.billing.invoicing.numbering import last_number
@@ -78,6 +80,7 @@ def answers(office, sample):
         "of a home": invoices_of(folder, "ann"),
         "months": invoiced_months(folder),
         "printed": read_printed(folder),
+        "waiting payments": planning.preview(folder, today=TODAY, customers=customers),
     }
 
 
@@ -85,12 +88,34 @@ def account_from(books, home):
     return balance_of(books, books.account_of(home))
 
 
+def assert_summaries_agree(folder):
+    """Compare the stored summaries with what follows from reading every file."""
+    with without_index():
+        books = Receivables(folder)
+        files = list_files(folder, today=TODAY, with_notices=False)
+    assert all_balances(folder) == balances_of(books)
+    for day in (TODAY - timedelta(days=7), TODAY, TODAY + timedelta(days=1), TODAY + timedelta(days=400)):
+        arrears = find_arrears(books, day)
+        assert summarise_arrears(folder, day) == ArrearsSummary(
+            overdue=[each.item for each in arrears.overdue],
+            refunds=[each.item for each in arrears.refunds],
+            movements_in_doubt=len(arrears.in_doubt),
+            statements_until=arrears.statements_until,
+            uncounted=arrears.uncounted,
+        )
+    awaited = {claim.awaited.file for claim in books.claims.values() if claim.awaited}
+    waiting = {each.name: each for each in files if each.name in awaited and not each.is_handed_in}
+    assert {each.file.name: each.file for each in files_to_hand_in(folder, TODAY)} == waiting
+
+
 def assert_index_agrees(office, sample):
-    open_books(office.folder)  # this removes a damaged index
+    all_balances(office.folder)  # this removes a damaged index
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(index, "log", None)  # it would report that the index has failed
+        assert_summaries_agree(office.folder)
         found = answers(office, sample)
     with without_index():
+        assert_summaries_agree(office.folder)
         assert found == answers(office, sample)
 
 
@@ -190,6 +215,42 @@ async def test_an_older_copy_of_the_folder_shows_its_own_balances(office, sample
     shutil.rmtree(office.folder)
     shutil.copytree(tmp_path / "copy", office.folder)
     assert open_cents(office.folder)["ann"] == 5_200
+
+
+async def test_the_summaries_follow_accounts_that_are_joined_split_and_held(office, sample):
+    issue(office.folder, sample, 6, "bob", -900, 0, customer=replace(CUSTOMERS["tom"], since=TODAY))
+    issue(office.folder, sample, 7, "sun", -400, 0)
+    chain = {"ann": "ann", "bob": "ann", "bob#2": "bob#2", "tom": "bob#2"}
+    three = dict.fromkeys(("sun", "tom", "una"), "sun")
+    for joined, until in (
+        (chain, 0),
+        (chain, None),
+        ({}, None),
+        (three, None),
+        ({"sun": "sun", "tom": "sun"}, None),
+    ):
+        write_terms(office.folder, AccountTerms(set_off_until=until, joined=joined))
+        assert_summaries_agree(office.folder)
+        issue(office.folder, sample, last_number(office.folder) + 1, "ann", 100, 0)
+        assert_summaries_agree(office.folder)
+    before = all_balances(office.folder)
+    write_waiting(office.folder, WaitingList(known_until={"4": 5}))
+    assert_summaries_agree(office.folder)
+    assert all_balances(office.folder) != before
+
+
+async def test_a_file_stops_waiting_once_a_statement_names_its_batch(office):
+    assert len(files_to_hand_in(office.folder, TODAY)) == 2
+    await office.book(entry(4_000, batch=office.order("invoice-1").batch_id))
+    assert [each.file.name for each in files_to_hand_in(office.folder, TODAY)] == ["payouts-1-5.xml"]
+
+
+async def test_a_file_whose_shown_invoice_is_settled_does_not_wait_in_a_new_index(office, sample):
+    await add_month(office, sample)
+    await office.book(entry(2_600, detail(ref="invoice-1")))
+    (office.town.path / index.INDEX).unlink()
+    assert 1 not in open_books(office.folder).claims
+    assert "debits-1-5.xml" not in {each.file.name for each in files_to_hand_in(office.folder, TODAY)}
 
 
 async def test_a_damaged_document_is_named_and_spares_the_accounts_of_other_homes(paid):
@@ -297,5 +358,6 @@ async def test_the_open_books_agree_with_all_files_after_each_step_of_a_random_h
             history.day += timedelta(days=1)
             with suppress(BillingError):  # the clerk may ask for something that is refused
                 await step()
+            assert_summaries_agree(office.folder)
         assert_index_agrees(office, sample)
     assert len(open_books(office.folder).heads) < last_number(office.folder) - 10

@@ -13,8 +13,7 @@ from chaincode.accounts import issuing, transfers
 from chaincode.accounts.records import Amount, DebtPaid, Transfer
 from market.billing.bank import partner_payments
 from market.billing.bank.items import open_items
-from market.billing.bank.open_books import open_books
-from market.billing.bank.renewing import files_to_hand_in
+from market.billing.bank.summaries import files_to_hand_in
 from market.billing.bills.key import BillingError
 from market.billing.customers import read_customers
 from market.billing.invoicing import documents
@@ -117,8 +116,8 @@ class Clerk:
         """Write the bank files, and return each transfer's cents, IBAN, text and end-to-end ID."""
         names = await write_ready(self.town, self.market.records, self.market.member("bank"), self.today)
         assert all(name.startswith("payouts") for name in names)
-        waiting = files_to_hand_in(open_books(self.town.invoices), self.today)
-        assert set(names) <= {each.name for each in waiting}
+        waiting = files_to_hand_in(self.town.invoices, self.today)
+        assert set(names) <= {each.file.name for each in waiting}
         files = [ElementTree.parse(self.town.invoices / "bank" / name) for name in names]
         return [
             (
