@@ -11,11 +11,14 @@ from itertools import count, product
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import loky
+
 from market.assessment.invoices import Outcome, join_outcomes
 from market.assessment.months import StoredMonth
 from market.assessment.simulation import KINDS, Simulation
 from market.assessment.workers import Task, Workers, in_words
 from market.meter_files.large.parsing import Progress
+from market.storage.settings import MarketKind
 from market.tariffs.home_choices import TariffChoices
 
 FEW_HOME_DAYS: Final = 20_000
@@ -23,18 +26,31 @@ FEW_HOME_DAYS: Final = 20_000
 
 METER_HOME_CPU_MS: Final = 0.2
 """The CPU time of a home's day in quarter hours without batteries, in both kinds of market."""
-AREA_CPU_MS, BATTERY_HOME_CPU_MS, OTHER_HOME_CPU_MS = 1_700, 330, 10
+AREA_CPU_MS, BATTERY_HOME_CPU_MS, OTHER_HOME_CPU_MS = 2_200, 340, 12
 """The same with batteries, for an area itself and for each of its homes. Measured on a 2-core server."""
+KIND_SHARES: Final = {"sharing": 0.4, "peer-to-peer": 0.6}
+"""How these times are divided between the two kinds of market."""
+SET_UP_AREA_CPU_MS, SET_UP_HOME_CPU_MS = 300, 15
+"""The CPU time before the first day of one kind of market with batteries, for the area and for each home."""
+START_WORKER_S, LOAD_SOLVER_S, COMPILE_SOLVER_S = 4, 2, 21
+"""What a process needs before its first simulation. The solver is compiled once for each version and user."""
 LONG_RUN_S: Final = 600
 
 
 class _Run(NamedTuple):
-    """Some homes of a month to simulate, and the CPU time that one of their days is expected to take."""
+    """Some homes of a month to simulate, and the expected CPU times of a day and of setting up a market."""
 
     month: StoredMonth
     battery_kwh: float
     area: str | None
     daily_cpu_ms: float
+    set_up_cpu_ms: float = 0
+
+    def cpu_ms(self, kinds: Sequence[MarketKind]) -> int:
+        """Return the expected CPU time of the month in some kinds of market."""
+        days = len(self.month.days) * 900 / self.month.calendar.slot_s
+        share = sum(KIND_SHARES[kind] for kind in kinds)
+        return round(self.daily_cpu_ms * days * share + self.set_up_cpu_ms * len(kinds))
 
 
 def simulate_cases(
@@ -55,11 +71,11 @@ def simulate_cases(
     groups = [KINDS] if len(months) >= workers.jobs else [(kind,) for kind in KINDS]
     tasks: list[Task[list[Outcome]]] = []
     cpu_ms = []
-    for (month, kwh, area, daily_cpu_ms), kinds in product(runs, groups):
+    for run, kinds in product(runs, groups):
         folder = scratch / f"simulation-{len(tasks)}"
-        simulation = Simulation(month, tariff, kinds, kwh, folder, area, choices)
+        simulation = Simulation(run.month, tariff, kinds, run.battery_kwh, folder, run.area, choices)
         tasks.append(partial(_simulate, simulation))
-        cpu_ms.append(round(daily_cpu_ms * len(month.days) * 900 / month.calendar.slot_s / len(groups)))
+        cpu_ms.append(run.cpu_ms(kinds))
     if battery_kwh:
         announce(_battery_forecast(cpu_ms, workers.jobs))
     is_small = not battery_kwh and sum(month.homes * len(month.days) for month in months) < FEW_HOME_DAYS
@@ -75,13 +91,22 @@ def _battery_runs(month: StoredMonth, battery_kwh: float) -> Iterator[_Run]:
     loaded = month.load()
     batteries_by_area = loaded.areas.sums(loaded.has_surplus).tolist()
     for (area, homes), batteries in zip(month.homes_by_area.items(), batteries_by_area, strict=True):
+        if not batteries:
+            yield _Run(month, battery_kwh, area, METER_HOME_CPU_MS * homes)
+            continue
         daily_cpu_ms = AREA_CPU_MS + BATTERY_HOME_CPU_MS * batteries + OTHER_HOME_CPU_MS * (homes - batteries)
-        yield _Run(month, battery_kwh, area, daily_cpu_ms if batteries else METER_HOME_CPU_MS * homes)
+        yield _Run(month, battery_kwh, area, daily_cpu_ms, SET_UP_AREA_CPU_MS + SET_UP_HOME_CPU_MS * homes)
 
 
 def _battery_forecast(cpu_ms: Sequence[int], jobs: int) -> str:
     """Say how long some simulations will take. A single one cannot use several cores."""
-    duration_s = max(sum(cpu_ms) / jobs, *cpu_ms) / 1_000
+    from market.homes.batch.background import is_compiled  # it loads numba, which only batteries need
+
+    cores = min(jobs, loky.cpu_count())
+    duration_s = max(sum(cpu_ms) / cores, *cpu_ms) / 1_000
+    duration_s += LOAD_SOLVER_S if is_compiled(is_admm_only=True) else LOAD_SOLVER_S + COMPILE_SOLVER_S
+    if jobs > 1:
+        duration_s += START_WORKER_S
     text = f"with batteries, the simulation will take roughly {in_words(duration_s)} with --jobs {jobs}"
     if duration_s > LONG_RUN_S:
         text += "; to shorten it, press Ctrl+C, and choose areas with --areas and --only-area"

@@ -17,7 +17,7 @@ def compiling_in_background(*, is_admm_only: bool) -> Iterator[subprocess.Popen[
     Wait for the process, and then call `compile_solvers`. That loads the result, or else compiles what is
     missing and reports any error. The process is killed when the context ends.
     """
-    if not _can_fill_cache("optimise" if is_admm_only else "inequality_residuals"):
+    if not _can_fill_cache(is_admm_only=is_admm_only):
         yield None
         return
     program = f"from market.homes.community_solver import compile_solvers; compile_solvers({is_admm_only=})"
@@ -33,12 +33,18 @@ def compiling_in_background(*, is_admm_only: bool) -> Iterator[subprocess.Popen[
             process.wait()
 
 
-def _can_fill_cache(function: str) -> bool:
-    """Create the cache folder; tell whether it is writable, and lacks a function for this Python version."""
+def is_compiled(*, is_admm_only: bool) -> bool:
+    """Tell whether the cache has the solver for this Python version."""
+    function = "optimise" if is_admm_only else "inequality_residuals"
+    version = f"py{sys.version_info.major}{sys.version_info.minor}"
+    return any(cache_of_sources().rglob(f"*.{function}-*.{version}.*.nbc"))
+
+
+def _can_fill_cache(*, is_admm_only: bool) -> bool:
+    """Create the cache folder; tell whether it is writable, and lacks the solver."""
     folder = cache_of_sources()
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError:
         return False
-    version = f"py{sys.version_info.major}{sys.version_info.minor}"
-    return os.access(folder, os.W_OK) and not any(folder.rglob(f"*.{function}-*.{version}.*.nbc"))
+    return os.access(folder, os.W_OK) and not is_compiled(is_admm_only=is_admm_only)

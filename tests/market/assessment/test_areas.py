@@ -1,13 +1,14 @@
 """Homes share and trade within their areas, and the report states its assumptions and the utility's side."""
 
 import csv
+import re
 from datetime import timedelta
 
 import numpy as np
 import pytest
 import typer
 
-from market.assessment import meter_market, selection
+from market.assessment import cases, meter_market, selection
 from market.assessment.customers import read_customers
 from market.meter_files.tables.table import DataError
 from market.office.customers.home_table import read_home_table
@@ -125,7 +126,7 @@ def test_batteries_work_area_by_area_after_the_command_has_said_how_long_they_ta
     town = {"Hill": street(times, 3, "H"), "Centre": street(times, 2, "C", 0), "Farm": street(times, 1, "F")}
     report = assess_town(tmp_path, town, areas="transformer", battery_kwh=5)
 
-    assert "will take roughly 1 s with --jobs 1" in capsys.readouterr().err
+    assert re.search(r"will take roughly (5|26) s with --jobs 1", capsys.readouterr().err)  # 21 s to compile
     savings = {area["name"]: area["cases"]["sharing with batteries"]["saving"] for area in report["areas"]}
     assert savings["Farm"] > savings["Centre"] == 0
     assert_as_alone(report, "Hill", assess_town(tmp_path, {"Hill": town["Hill"]}, battery_kwh=5))
@@ -214,3 +215,15 @@ def test_areas_need_a_list_and_its_column(tmp_path, options, capsys):
     with pytest.raises(typer.Exit):
         assessed(tmp_path, tmp_path / "meters.csv", **options)
     assert "customer list" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("jobs", "is_compiled", "duration"),
+    [(1, True, "62 s"), (1, False, "83 s"), (2, True, "36 s"), (8, True, "36 s")],
+)
+def test_the_forecast_counts_the_start_the_compiler_and_only_the_cores_that_exist(
+    monkeypatch, jobs, is_compiled, duration
+):
+    monkeypatch.setattr("loky.cpu_count", lambda: 2)
+    monkeypatch.setattr("market.homes.batch.background.is_compiled", lambda **_: is_compiled)
+    assert f"roughly {duration} with" in cases._battery_forecast([10_000] * 6, jobs)
