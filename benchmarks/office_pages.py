@@ -5,6 +5,7 @@ one. Statements have shown the debits of two months, and the third month's bank 
 pays by transfer, and has not paid. After each change, the pages are compared with sums that are kept here.
 """
 
+# mypy: allow-untyped-calls
 import asyncio
 import html
 import json
@@ -16,12 +17,13 @@ from contextlib import ExitStack, closing, contextmanager
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Annotated, Final
+from typing import Annotated, Final, NoReturn
 
 import msgspec
 import typer
 from msgspec.structs import replace
 
+from benchmarks.billing import TARIFF
 from chaincode.accounts.records import Party
 from market.billing.bank.files import write_bank_files
 from market.billing.customers import Customer, Mandate
@@ -47,7 +49,6 @@ from tests.market.billing.bank.statements import detail, document, entry, transf
 from tests.market.billing.hamlet import BANK, REGISTRAR
 from tests.market.portal.bank_office import signed_in
 from tests.market.portal.conftest import hidden_fields
-from tests.market.service.town import TARIFF
 from wattloom.logs import configure
 
 PAGES: Final = ("/office/invoices", "/console", "/office/accounts")
@@ -61,8 +62,9 @@ class Office:
     def __init__(self, stack: ExitStack, folder: Path, homes: int, *, has_waiting: bool) -> None:
         self.today = datetime.now(time_zone("+01:00")).date()
         self.town = _make_town(folder / "town")
-        databases = (self.town.records(), open_views(self.town), Accounts(self.town.accounts_url))
-        self.records, views, accounts = (stack.enter_context(closing(each)) for each in databases)
+        self.records = stack.enter_context(closing(self.town.records()))
+        views = Views(stack.enter_context(closing(open_views(self.town))))
+        accounts = stack.enter_context(closing(Accounts(self.town.accounts_url)))
         self.ledger = MemoryMarket(time_s=0)
         self.sample = asyncio.run(sample_invoice(folder))
         self.customers = {f"home{number:05}": self._customer(number) for number in range(homes)}
@@ -78,7 +80,7 @@ class Office:
             self.ledger.ledger.submit(REGISTRAR, "accounts:open", Party(party_id=f"community.{home}"))
         for back in reversed(range(MONTHS)):
             self._add_month(self.today - timedelta(days=30 * back), has_waiting=has_waiting and not back)
-        portal = Portal(self.town, self.records, Views(views), accounts, time.time, None)
+        portal = Portal(self.town, self.records, views, accounts, time.time, _no_ledger)
         self.staff = signed_in(SimpleNamespace(portal=portal, app=create_app(portal)), Role.STAFF)
 
     def rename_customer(self) -> None:
@@ -206,6 +208,10 @@ def _make_town(folder: Path) -> Town:
     (folder / "tariff.yaml").write_text(TARIFF, encoding="utf-8")
     (folder / "customers.yaml").write_text(UTILITY, encoding="utf-8")
     return town
+
+
+def _no_ledger() -> NoReturn:
+    raise SystemExit("a page has asked for the ledger, although the service is not running")
 
 
 def _require(found: object, expected: object) -> None:

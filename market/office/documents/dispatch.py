@@ -82,8 +82,8 @@ class Dispatch:
     def count_undelivered(self, cache: SizeCache) -> Counter[MailState]:
         """Count the states of the documents that are neither sent nor printed."""
         folder = self.town.invoices
-        notes = cache.until_changed("notes of mail", stamp_of(folder / MAIL), self._read_notes)
-        stamps = [stamp_of(folder / name) for name in (MAIL, ISSUED, REMINDERS)]
+        stamps = {name: stamp_of(folder / name) for name in (MAIL, ISSUED, REMINDERS)}
+        notes = cache.until_changed("notes of mail", stamps[MAIL], self._read_notes)
         untried, names, by_post = cache.until_changed(
             "undelivered", (stamps, self.town.mail), lambda: self._find_undelivered(notes)
         )
