@@ -53,3 +53,14 @@ def test_a_fault_is_told_as_a_short_test_that_repeats_it(monkeypatch):
     exec(printed[printed.index("def test_story") :], names)
     with pytest.raises(Fault, match="home_prices: roof3, 2026-02-02"):
         names["test_story"]()
+
+
+def test_runs_that_skip_an_unchanged_month_are_compared_with_whole_ones():
+    with Life("sharing") as life:
+        life.wait(days=5)
+        life.write_invoices()
+        assert life.market.skipping.count
+        life.change_prices(home="ann", cells={"feed_in": "12.5"}, day=-10, way="list")
+        life.wait(days=1)
+        life.write_invoices()
+    assert sum(each.home == "ann" for each in life.documents.values()) == 2
