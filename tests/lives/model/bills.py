@@ -43,6 +43,9 @@ def amounts_until(street, last_day):
             amount.tolerance_cents += ROUNDING_CENTS_PER_DAY
             if day == home.first or day.day == 1:
                 amount.tolerance_cents += ROUNDING_CENTS_PER_MONTH
+        # A move that is entered late can leave a home with a trade, but without a day.
+        for name in _traders(street, day) - {home.name for home in homes}:
+            amounts[name].tolerance_cents = max(amounts[name].tolerance_cents, ROUNDING_CENTS_PER_MONTH)
         if all(street.is_measured(home.flat, day) for home in homes):
             _bill_day(street, day, amounts)
             continue

@@ -32,7 +32,7 @@ SHOWN_AT_STOP = {
     "Certificates": "the signatures lead to a manufacturer",
     "Merkle tree": "leads to the root",
     "Signed bill": r"Sold in private 1\.00 kWh.*Your meter has signed",
-    "Bills": "May 2026 INV-2026-",
+    "Bills": "May 2026 No. INV-2026-",
     "Invoices": "Invoices found: 10 ",
     "Payments": "Matched Invoice INV-2026-",
     "Contracts": "auction CE-SDT",

@@ -33,7 +33,7 @@ def billed(tmp_path_factory):
     async def work():
         async with opened(town) as market:
             for day in (june(2), june(3)):
-                await serve(market, at(day.day, 12))
+                await serve(market, at(day.day + 1, 7))
                 write_readings(town.inbox / f"ann-{day}.csv", day, meters=["AT1"], kwh="1")
                 write_readings(town.inbox / f"bob-{day}.csv", day, meters=["AT2"])
             await serve(market, at(4, 12))
