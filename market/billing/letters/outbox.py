@@ -122,7 +122,7 @@ def sending(folder: Path) -> Iterator[None]:
 
 def read_mailings(folder: Path, since: date | None) -> dict[str, Mailing]:
     """Return the recorded e-mails, and a waiting one for each other document written from `since` on."""
-    found = _recorded(folder / MAIL)
+    found = recorded_mailings(folder)
     if since is not None:
         found |= not_yet_tried(folder, since, found)
     return {name: found[name] for name in sorted(found, key=split_name)}
@@ -148,16 +148,20 @@ def document_numbers(folder: Path) -> dict[str, set[int]]:
     return {"invoice": issued_numbers(folder), "reminder": reminder_numbers(folder)}
 
 
-def _recorded(folder: Path) -> dict[str, Mailing]:
+def recorded_mailings(folder: Path) -> dict[str, Mailing]:
     """Return the stored states. The service asks every few minutes, so only changed files are read again."""
-    known = _read_before(folder)
+    mail = folder / MAIL
+    known = _read_before(mail)
     found = {}
-    names = os.listdir(folder) if folder.is_dir() else ()  # noqa: PTH208 - paths are slow
-    for document in filter(DOCUMENT.fullmatch, (name[:-5] for name in names if name.endswith(".json"))):
-        stamp = stamp_of(f"{folder}/{document}.json")
-        if document not in known or known[document][0] != stamp:
-            known[document] = stamp, _read_mailing(folder / f"{document}.json")
-        found[document] = known[document][1]
+    prefix = f"{mail}/"
+    names = os.listdir(mail) if mail.is_dir() else ()  # noqa: PTH208 - paths are slow
+    for name in names:
+        document = name.removesuffix(".json")
+        if document != name and (document in known or DOCUMENT.fullmatch(document)):
+            stamp = stamp_of(prefix + name)
+            if document not in known or known[document][0] != stamp:
+                known[document] = stamp, _read_mailing(mail / name)
+            found[document] = known[document][1]
     return found
 
 

@@ -199,7 +199,7 @@ class Dispatch:
 
     def _read_notes(self) -> _Notes:
         folder = self.town.invoices
-        recorded = outbox.read_mailings(folder, None)
+        recorded = outbox.recorded_mailings(folder)
         printed = outbox.printed_documents(folder)
         suspects = {file.stem for file in (folder / MAIL).glob(f"*{DAMAGED}")}
         sent = {name for name, each in recorded.items() if each.state is MailState.SENT}
