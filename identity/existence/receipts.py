@@ -10,8 +10,7 @@ place by more than 2^-200.
 """
 
 import hmac
-import sys
-from array import array
+import struct
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import sha256
 from itertools import chain, zip_longest
@@ -64,10 +63,8 @@ def reading_digest(energy: Iterable[int], salt: str) -> str:
 
     The salt is 16 to 32 random bytes, in hex, known to those alone who may know the numbers.
     """
-    numbers = array("q", list(energy))
-    if sys.byteorder == "little":
-        numbers.byteswap()
-    packed = numbers.tobytes()
+    numbers = list(energy)
+    packed = struct.pack(f">{len(numbers)}q", *numbers)
     return sha256(_statement("energy", bytes.fromhex(salt), packed)).hexdigest()
 
 

@@ -48,7 +48,7 @@ from wattloom.ports import LOOPBACK, free_ports, is_loopback
 
 CLERK: Final = "clerk"
 INVOICES: Final = 10
-"""So many homes get an invoice. Drawing a PDF is slow, and all downloads cost the portal the same."""
+"""Number of homes that get an invoice. Drawing a PDF is slow, and all downloads cost the portal the same."""
 
 UTILITY: Final = """\
 utility:

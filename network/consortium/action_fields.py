@@ -113,7 +113,8 @@ class Field:
     def _within_limits(self, value: int) -> int:
         if self.least <= value <= self.most:
             return value
-        least, most = show_value(self.kind, self.least), show_value(self.kind, self.most)
+        least = show_value(self.kind, self.least)
+        most = show_value(self.kind, self.most)
         raise self.refusal(Message("must be between %(least)s and %(most)s", least=least, most=most))
 
 
