@@ -45,9 +45,10 @@ def zone_of(recording: Recording, every: Iterable[RawSeries] | None = None) -> t
             raise ask_for_zone(recording, line)
         if changing is None and (offsets_s != offsets_s[0]).any():
             changing = series
-        offsets.add(int(offsets_s[0]))
-        if offsets_s[0]:
-            first_times.add((int(series.clock_s[0] - offsets_s[0]), int(offsets_s[0])))
+        offset_s = int(offsets_s[0])  # NumPy would subtract in 32 bits, which end in 2038
+        offsets.add(offset_s)
+        if offset_s:
+            first_times.add((int(series.clock_s[0]) - offset_s, offset_s))
     if changing is not None:
         return _zone_like(recording, changing)
     if len(offsets) > 1:
