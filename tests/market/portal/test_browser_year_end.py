@@ -105,7 +105,9 @@ def test_a_fourth_quarter_with_new_prices_a_common_meter_and_a_correction(tmp_pa
         )
         clerk.do("Into `.`, download **Yearly statements of all customers (ZIP)**.")
         statements = texts_in(tmp_path / "statements-2025.zip")
-        assert cents_after("31 Dec 2025 +Balance(?: in your favour)?", statements) == expected
+        owed = cents_after("31 Dec 2025 +Balance", statements)
+        credited = cents_after("31 Dec 2025 +Balance in your favour", statements)
+        assert {name: owed[name] - credited[name] for name in statements} == expected
 
         clerk.do(
             f"Open **Overview**, then **Make a backup**. Enter `{FORM['password']}` as **Your password**."
