@@ -94,12 +94,13 @@ def add_observer_command(
     typer.echo(f"start it with: wattloom network start {quote(str(network))} {added.node.name}")
     propose = f"wattloom network propose {quote(str(network))}"
     name = added.node.name
-    typer.echo(f"where observers are listed, run: {propose} set_observers add={name} --as ORGANISATION")
+    # Scripts search standard output for an action's name, and must find only its JSON.
+    tell(f"where observers are listed, run: {propose} set_observers add={name} --as ORGANISATION")
     typer.echo(encode(added.to_observe))
     replaced = added.to_validate.instead_of
     place = f"the validator in place of {replaced}" if replaced else "a validator"
     fields = f"node={name} instead_of={replaced}" if replaced else f"node={name}"
-    typer.echo(f"to make it {place} later, run: {propose} add_validator {fields} --as ORGANISATION")
+    tell(f"to make it {place} later, run: {propose} add_validator {fields} --as ORGANISATION")
     typer.echo(encode(added.to_validate))
     typer.echo(f"and after the vote: wattloom network take-seat {network} {added.node.name}")
 
@@ -198,7 +199,7 @@ def restore_command(
     typer.echo(f"its key signs nothing up to {signed}")
     if new_validator_key:
         action = f"reinstate_validator node={found.name}"
-        typer.echo(f"now run: wattloom network propose {quote(str(network))} {action} --as ORGANISATION")
+        tell(f"now run: wattloom network propose {quote(str(network))} {action} --as ORGANISATION")
         typer.echo(encode(restore.to_renew_key(found)))
         typer.echo(f"and after the vote: wattloom network take-seat {network} {found.name}")
 

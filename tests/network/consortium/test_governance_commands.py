@@ -119,7 +119,7 @@ def test_what_an_observer_is_printed_with_can_be_proposed_as_it_stands(five, pro
     try:
         assert shown.exit_code == 0, shown.output
         lines = shown.stdout.splitlines()
-        assert sum("wattloom network propose" in line for line in lines) == 2
+        assert shown.stderr.count("wattloom network propose") == 2
         for line in lines:
             if line.startswith("{"):
                 run("withdraw", five.path, propose(json.loads(line)), "--as", "a")
