@@ -101,7 +101,9 @@ def test_a_request_is_met_by_a_person_an_agent_and_the_grid_and_is_billed_by_the
     assert totals == {"ann": round(51 * 1.2), "bob": -20 - 4 * 6, "cid": -9}
     assert "The amount is right." in ann.get(f"/money/month/{DAY:%Y-%m}/check").text
     # Her day adds 61.2 ct. A month shows the total of its invoice, whatever the days add up to.
-    with patch("market.portal.money.page.standing_of", return_value=Mock(total_cents=63, days=[])):
+    [latest] = [each for each in issued if each.home == "ann"]
+    standing = Mock(total_cents=63, days=[], latest=latest)
+    with patch("market.portal.money.page.standing_of", return_value=standing):
         for path in ("/money", f"/money/month/{DAY:%Y-%m}"):
             page = ann.get(path).text
             assert "Your invoice, with VAT</span> <b>€0.63<" in page

@@ -63,7 +63,9 @@ def test_a_loss_is_shown_on_every_page(sign_in, own_portal):
     own_portal.records.put_readings(start_s, {"home0001": better}, source=Source.ALONE)
     browser, day = sign_in("home0001"), own_portal.local(start_s).date()
     saved = browser.get("/money/savings.json").json
-    lost, devices = -(saved["saved_nano"] + saved["vat_nano"]) / 1e9, -saved["devices_nano"] / 1e9
+    lost = -(saved["saved_nano"] + saved["vat_nano"]) / 1e9
+    [saved_day] = saved["months"][0]["days"]
+    devices = -(saved_day["devices_nano"] + saved_day["devices_vat_nano"]) / 1e9
     for path in ("/today", "/money", f"/money/day/{day}", f"/money/month/{day:%Y-%m}", "/money/savings"):
         page = browser.get(path).text
         assert re.search(f"€{lost:.2f} (<small>)?worse off", page), path

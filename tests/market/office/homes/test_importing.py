@@ -284,7 +284,7 @@ def test_the_records_go_before_the_file_and_a_check_says_so(town, records, take)
     assert records.customers()["ann"].until is None
     assert "delete ann from customers.yaml" in checked()
     file.unlink()
-    assert "name the utility in customers.yaml" in checked()
+    assert "your own details are missing, so 4 customers get no invoice" in checked()
 
 
 def test_an_erased_customer_is_gone_and_keeps_the_name_taken(town, records, take):

@@ -73,7 +73,7 @@ def test_the_release_covers_all_code_that_a_task_can_run(monkeypatch, package):
 def test_each_field_of_a_household_is_either_sent_to_a_cluster_or_known_to_be_unnecessary():
     withheld = {"home", "meter", "feed_in_meter", "former_meters", "own_agent", "appliances", "consents"}
     withheld |= {"since", "resident_since", "until", "trades_from", "leaves_by", "wants_erasure"}
-    withheld |= {"inherited_tariffs"}
+    withheld |= {"inherited_tariffs", "has_sun"}
     assert set(ANN.__struct_fields__) - withheld == set(PLANNING_FIELDS)
 
 
