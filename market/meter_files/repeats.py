@@ -39,4 +39,5 @@ def values_digest(meters: Iterable[MeteredHome]) -> str:
         for series in meter.series:
             digest.update(repr((meter.home_id, series is meter.pv, series.start_s, series.step_s)).encode())
             digest.update(series.values.round(6).tobytes())
+            digest.update(series.qualities.tobytes())  # a measurement may confirm an earlier estimate
     return digest.hexdigest()

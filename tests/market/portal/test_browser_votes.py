@@ -96,7 +96,7 @@ def test_a_proposal_goes_from_the_form_to_its_effect(chromium, valley):  # noqa:
 
         for name in ("east", "west"):
             run(f"network vote {network.path} 2 --as {name}")
-        wait_for(lambda: page.reload() and "2 of 3" in page.inner_text("#proposal-2"), "both votes count")
+        wait_for(lambda: page.reload() and "2 of the 3" in page.inner_text("#proposal-2"), "both votes count")
         press(page, "Vote for it", then="carried out at once")
         press(page, "Sign as ann", then="carried out")
         page.goto(f"{address}/console/members")
