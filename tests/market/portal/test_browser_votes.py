@@ -17,7 +17,7 @@ from tests.market.portal.console_network import town_on_network
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.support import signed_in
 from tests.network.waiting import wait_for
-from tests.releases.shell import run
+from tests.releases.shell import attempt, run
 from wattloom.health import State
 
 pytestmark = pytest.mark.long
@@ -65,6 +65,7 @@ def test_a_clerk_without_the_permission_gets_no_form(valley):
 
 def test_a_proposal_goes_from_the_form_to_its_effect(chromium, valley):  # noqa: F811
     network, portal = valley
+    attempt(f"network withdraw {network.path} 1 --as east")  # it is still open if this test runs alone
     portal.accounts.accept(portal.accounts.invite(Role.STAFF, "", now_s=0), "Ann", PASSWORD, now_s=0)
     with running_portal(portal, time.monotonic_ns) as address, chromium.new_context(**PHONE) as context:
         context.set_default_timeout(300_000)

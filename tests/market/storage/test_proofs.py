@@ -252,7 +252,8 @@ def test_the_command_needs_the_file_and_the_hash_alone(month, tmp_path, monkeypa
 
 def test_the_utility_is_shown_the_hash_and_told_of_a_period_without_bills(month, tmp_path):
     town = month.genesis.parents[1]
-    assert json.loads(run("market status --json", town))["genesis_hash"] == month.hash.hex()
+    status = attempt("market status --json", town)  # it fails, because nobody has handed in the bank files
+    assert json.loads(status.stdout)["genesis_hash"] == month.hash.hex()
     done = attempt("market proof --home ann --period 2024-05", town, "--to", tmp_path / "proof.json")
     assert done.exit_code == 2
     assert "ann has no bill in 2024-05" in done.output

@@ -240,6 +240,7 @@ async def test_days_that_were_opened_at_a_price_without_its_decimal_mark_are_not
 ):
     town = town_of(tmp_path, last=june(3), tariff=TARIFF.replace(": 35", ": 350"))
     monkeypatch.setattr(Town, "is_simulated", True)  # an earlier release took any prices
+    monkeypatch.setattr("market.storage.own_prices.lacks_decimal_mark", lambda *_: False)
     async with opened(town) as market:
         await bill(market, 2, 3)
         monkeypatch.undo()
