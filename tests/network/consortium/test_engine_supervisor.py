@@ -63,7 +63,9 @@ def test_a_check_of_the_peers_that_fails_does_not_stop_the_node(made, monkeypatc
     monkeypatch.setattr(engine_supervisor, "Surveyor", lambda _: surveyor)
     monkeypatch.setattr(engine_supervisor, "read_seats", lambda _: [])
     monkeypatch.setattr(engine_supervisor, "limit_silence", Mock())
-    links = engine_supervisor.EngineSupervisor(start, made.node("a-1"), Mock(time_s=lambda: 0), Mock())
+    links = engine_supervisor.EngineSupervisor(
+        start, made.node("a-1"), Mock(time_s=lambda: 0), Mock(), refused_peers=lambda _: set()
+    )
 
     async def watch_two_checks():
         watching = asyncio.create_task(links.watch())
@@ -92,7 +94,7 @@ async def test_a_node_closes_forgotten_links_unless_the_system_forbids_it(made, 
     monkeypatch.setattr(engine_supervisor, "limit_silence", limit_silence)
     engine = Mock()
     links = engine_supervisor.EngineSupervisor(
-        lambda: engine, made.node("a-1"), Mock(time_s=lambda: 0), Mock()
+        lambda: engine, made.node("a-1"), Mock(time_s=lambda: 0), Mock(), refused_peers=lambda _: set()
     )
 
     watching = asyncio.create_task(links.watch())
