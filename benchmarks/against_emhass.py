@@ -20,9 +20,9 @@ import numpy as np
 import typer
 
 from market.agents.agent import Agent
-from market.agents.batch import AHEAD_S, close_slots, live_through, observe, plan_slot
 from market.agents.forecast.outlook import forecast_homes
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import AHEAD_S, close_slots, live_through, observe, plan_slot
 from market.agents.ports import SetPoints
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from scipy.optimize import brentq
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots, live_through, observe, plan_slot
 from market.agents.ports import SetPoints
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.simulated_house import TwoMassHouse

@@ -21,7 +21,6 @@ from market.households.household import Household
 from market.local_time import day_start_s
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.blocks import BlockTransaction, ReadBlock, read_block
 from market.read_model.indexer import Indexer
 from market.read_model.search import position_of
@@ -29,6 +28,7 @@ from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
+from market.users.user_accounts import Accounts, Role
 from network.client import Event, LedgerBlock, TransactionResult
 from network.transactions import SignedTransaction
 from network.wire import cometbft_pb2

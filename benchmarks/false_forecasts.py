@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from benchmarks.savings import TownInMemory
 from market.agents.agent import Agent
-from market.agents.batch import observe
+from market.agents.main_loop import observe
 from market.agents.saving import day_of, wear_nano
 from market.homes.checks import FloatArray
 from market.homes.devices.loads_and_renewables import MustRun, Renewable

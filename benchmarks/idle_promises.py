@@ -20,7 +20,7 @@ from chaincode.api.versions import NEWEST_RULES
 from chaincode.services import delivery
 from chaincode.services.records import HOUR_S, Baselines, GridEvent, Promise, Service, Terms
 from market.grid.baselines import OLDEST_DAYS, Baseline, make_baseline
-from market.grid.proofs import make_proof
+from market.grid.delivery_proofs import make_proof
 from market.local_time import day_start_s
 from market.simulation.sample_homes.measurements import read_homes
 from market.units import NANO, to_wh

@@ -28,11 +28,11 @@ from chaincode.transactive.grid_records import DayLimits, LimitsOfDay
 from chaincode.transactive.joint_records import EnterJoint
 from chaincode.transactive.messages import Receipt, SessionId, SessionView
 from chaincode.transactive.records import Progress
-from market.agents.alone import relive_alone
-from market.agents.batch import begin_slot, close_slots, live_through, observe
 from market.agents.forecast.community import added_by_day, past_days, usual_flow_of
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import begin_slot, close_slots, live_through, observe
 from market.agents.saving import wear_nano
+from market.agents.without_community import relive_alone
 from market.homes.many_homes import ManyHomes
 from market.households.readings import Source
 from market.service.duties.masked_session import start_prices

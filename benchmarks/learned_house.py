@@ -13,9 +13,9 @@ import typer
 from msgspec import UNSET
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.forecast.house_fit import AHEAD_S, FIT_DAYS, stretches_of
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots, live_through, observe, plan_slot
 from market.agents.simulated import SimulatedDevices
 from market.agents.simulated_house import TwoMassHouse
 from market.agents.store import MemoryStore

@@ -33,16 +33,17 @@ from market.billing.bank.open_books import open_books
 from market.billing.customers import Customer, Mandate
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.months import days_of, months_later
+from market.corrections.decisions import late_invoicing as late
 from market.households.household import Household
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.bank.service import BankService
 from market.office.customers.lookup import CUSTOMERS, customers_of
 from market.office.homes.moves import Move, move
-from market.office.invoice_runs import late_invoicing as late
 from market.office.invoice_runs.months import InvoiceRunContext
-from market.office.invoice_runs.plan import price_late_corrections
+from market.office.invoice_runs.run_plan import price_late_corrections
 from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
+from market.readings.meter_enrolment import MarketIdentityFolder
 from market.service.hosting import SilentHouses
 from market.service.meters.simulated import simulated_folder
 from market.simulation.replay.practice import bank
@@ -52,7 +53,6 @@ from market.simulation.replay.simulated_meters import certify_homes
 from market.smart_meter.running import RunningMeter
 from market.storage.agenda import DONE, Duty, Event, moment_s
 from market.storage.folder import SIMULATED, Town
-from market.storage.meter_enrolment import MarketIdentityFolder
 from market.storage.settings import TEMPLATE
 from wattloom.logs import configure
 from wattloom.rpc.server import ANY_PORT

@@ -35,10 +35,11 @@ from market.households.readings import Reading, Source
 from market.local_time import local_time
 from market.meter_files.curves.quality import Quality
 from market.service.hosting import SilentHouses
+from market.service.schedule import events_of
 from market.service.serving import collect_garbage_rarely
 from market.simulation.replay.generated import FIRST
 from market.simulation.replay.run import simulating
-from market.storage.agenda import Duty, Event, events_of
+from market.storage.agenda import Duty, Event
 from market.storage.folder import Town
 from market.storage.settings import TEMPLATE, MarketKind
 from market.units import to_wh

@@ -16,7 +16,7 @@ from benchmarks.idle_promises import ZONE, Evening, evenings_of, events_of
 from chaincode.services import delivery
 from chaincode.services.records import Promise, Service
 from market.grid.baselines import OLDEST_DAYS
-from market.grid.proofs import make_proof
+from market.grid.delivery_proofs import make_proof
 from market.simulation.sample_homes.measurements import read_homes
 from market.units import to_wh
 from wattloom import DAY_S

@@ -36,7 +36,6 @@ from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.report import Document, RunReport, keep_run
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.health.checks import FRESH_S
 from market.service.views import open_views
@@ -44,6 +43,7 @@ from market.storage.folder import Town
 from market.storage.settings import TEMPLATE
 from market.storage.size_cache import HOMES_PER_SECOND_STALE
 from market.studies.auction.in_memory import MemoryMarket
+from market.users.user_accounts import Accounts, Role
 from tests.market.billing.bank.office import ACCOUNTS, UTILITY, issue, sample_invoice
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.billing.hamlet import BANK, REGISTRAR

@@ -19,7 +19,7 @@ import typer
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from market.agents.batch import close_slots, live_through, observe, plan_slot
+from market.agents.main_loop import close_slots, live_through, observe, plan_slot
 from market.agents.saving import day_of
 from market.agents.simulated import Surroundings
 from market.households.devices import DeviceState, HomeCar

@@ -28,8 +28,8 @@ from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import Sums
 from market.agents.answers import SMALLEST_ORDER_WH
-from market.agents.batch import observe
 from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate, compared_days, order_prices
+from market.agents.main_loop import observe
 from market.billing.bills.itemised import ItemisedBills, itemised_bills
 from market.commands.market.demo import PAST_DAYS
 from market.commands.market.example import open_example

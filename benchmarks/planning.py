@@ -22,9 +22,9 @@ import typer
 from benchmarks import savings
 from benchmarks.mixed_town import is_every_third, write_homes
 from market.agents.agent import Agent
-from market.agents.alone import relive_alone
-from market.agents.batch import begin_slot
 from market.agents.forecast.forecasts import LOAD_DAYS
+from market.agents.main_loop import begin_slot
+from market.agents.without_community import relive_alone
 from market.homes.community_solver import compile_solvers
 from market.simulation.replay.town import EXAMPLE_TARIFF, open_town
 

@@ -32,12 +32,12 @@ from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS
 from market.office.invoice_runs.single_documents import DocumentService
 from market.portal.app import SECRET_BYTES
-from market.portal.database import MIGRATIONS, accounts
-from market.portal.people.accounts import Accounts
 from market.portal.people.passwords import device_cookie
 from market.storage.folder import Town
 from market.storage.membership import Membership
 from market.storage.settings import TEMPLATE
+from market.users.database import MIGRATIONS, accounts
+from market.users.user_accounts import Accounts
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network, new_folder
 from network.consortium.spec import PORTS_PER_NODE, NetworkSpec, check_host, spec_of

@@ -18,11 +18,12 @@ from market.homes.checks import FloatArray
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.local_time import local_time, time_zone
+from market.pricing.unmeant_prices import UTILITY_EXAMPLE_CENTS
+from market.service.schedule import events_of
 from market.simulation.replay.town import BATTERY, assume_tariff
 from market.simulation.sample_homes.synthetic import LOAD_KWH, SUN_KWH
-from market.storage.agenda import AHEAD, events_of, moment_s
+from market.storage.agenda import AHEAD, moment_s
 from market.storage.folder import SETTINGS, Town
-from market.storage.own_prices import UTILITY_EXAMPLE_CENTS
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.price_download import write_prices
 from market.tariffs.spot import quarters_of

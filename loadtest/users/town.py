@@ -16,7 +16,7 @@ from loadtest.generator.plugin import script, tally
 from loadtest.generator.traffic import Activity
 from loadtest.generator.visits import Visits, visits_of
 from market.agents import pairing
-from market.agents.control.balance import BalanceAnswer, BalanceReport
+from market.agents.control.live_balance import BalanceAnswer, BalanceReport
 from market.home_app.utility import PortalClient
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)

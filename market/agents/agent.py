@@ -1,7 +1,7 @@
 """A home's agent, which connects the market's ledger, the agent's own store and the home's devices.
 
 The same class runs at home, at a utility and in a replay. Only what devices report is recorded, never what
-was planned. This module does an agent's work within a slot; `market.agents.batch` plans.
+was planned. This module does an agent's work within a slot; `market.agents.main_loop` plans.
 """
 
 import math
@@ -14,8 +14,8 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from market.agents.bounds import steerable
-from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.comfort import ComfortWatch
+from market.agents.control.live_balance import BalanceReport, Signal
 from market.agents.control.mode_stay import ModeStay
 from market.agents.control.override import Button, Override, overridden
 from market.agents.control.peak_rule import Habit

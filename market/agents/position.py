@@ -3,7 +3,7 @@
 Orders, private offers and the advice on Today all use it, so that no energy is promised twice. Three uses
 leave out a part on purpose:
 
-- Devices keep only the private trades whose money is held (`market.agents.private.held`).
+- Devices keep only the private trades whose money is held (`market.agents.private.held_trades`).
 - On a day with sharing, orders ignore public offers, so that an upgrade changes no bill.
 - The advice ignores orders whose book has not cleared, because only a signed query shows them.
 """

@@ -1,6 +1,6 @@
 """A home's saving from its community: the bill's discount on the tariff, less the cost of steering.
 
-The first part is exact. The second compares the real day with a simulation of it alone; see `alone`.
+The first part is exact. The second compares the real day with a simulation by `without_community`.
 """
 
 from collections.abc import Collection

@@ -16,7 +16,7 @@ from market.assessment.readings import MeterReadings
 from market.local_time import local_time
 from market.meter_files.curves.recording import read_options
 from market.meter_files.meter_file import NAME_REGISTERS, NETTED
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.tariffs.cautions import Caution, cannot_pay, coarse_peak_caution, sharing_cautions
 from market.tariffs.mistakes import Doubt, doubt_parts, spot_unit_doubts
 from market.tariffs.tariff import Tariff

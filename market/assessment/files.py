@@ -15,8 +15,8 @@ from market.assessment.workers import Workers
 from market.local_time import local_time
 from market.meter_files.curves.recording import Answers
 from market.meter_files.findings import WarningKind
-from market.meter_files.large.checking import Reader, Summary, buckets_for
 from market.meter_files.large.folders import Files, first_clock_s, group_into_tables
+from market.meter_files.large.home_checks import Reader, Summary, buckets_for
 from market.meter_files.large.parsing import MAX_DAYS, MAX_HOMES, TOO_MANY_DAYS, TOO_MANY_HOMES, ReadingScope
 from market.meter_files.large.shelf import Shelf
 from market.meter_files.meter_file import NO_ANSWERS

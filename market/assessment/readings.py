@@ -14,8 +14,8 @@ from market.assessment.workers import Workers
 from market.local_time import Ints, SlotCalendar, day_start_s
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.series import shortest_slot_s
-from market.meter_files.large.checking import Summary
-from market.meter_files.large.joining import JoinedHome, join_pieces, pieces_by_meter
+from market.meter_files.large.home_checks import Summary
+from market.meter_files.large.joined_files import JoinedHome, join_pieces, pieces_by_meter
 from market.meter_files.large.parsing import Progress
 from market.meter_files.large.shelf import Shelf, writing_temporary
 from market.meter_files.meter_days import slots_of

@@ -42,7 +42,7 @@ from market.assessment.tariff_groups import tariff_name_of
 from market.assessment.workers import Workers
 from market.billing.home_tariffs import decide_admission, stays_outside
 from market.meter_files.findings import FileWarning
-from market.meter_files.large.checking import MAX_WARNINGS
+from market.meter_files.large.home_checks import MAX_WARNINGS
 from market.office.customers.home_table import write_table
 from market.pages import SMALL_PANEL_INCHES, as_svg, draw_figure, render_page
 from market.simulation.replay.town import replay_settings, replay_tariff

@@ -20,7 +20,7 @@ from market.billing.bills.array_bills import PeriodTerms, in_blocks, map_arrays,
 from market.billing.bills.exact_array import Operand
 from market.billing.bills.itemised import itemise_homes
 from market.local_time import Ints
-from market.simulation.replay.periods import planned_period
+from market.simulation.replay.billing_periods import planned_period
 from market.simulation.replay.town import replay_settings, replay_tariff
 from market.storage.settings import MarketKind
 from market.tariffs.home_choices import TariffChoices

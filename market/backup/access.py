@@ -10,11 +10,11 @@ from sqlalchemy import select
 
 from market.office.cells import spelled_out
 from market.office.changes.change_log import command_user
-from market.portal.database import accounts as account_rows
-from market.portal.database import passkeys as passkey_rows
-from market.portal.people.accounts import Account, AccountError, Accounts, Role
-from market.portal.people.users import log_removal
 from market.storage.folder import PAIRING, Town
+from market.users.database import accounts as account_rows
+from market.users.database import passkeys as passkey_rows
+from market.users.user_accounts import Account, AccountError, Accounts, Role
+from market.users.user_list import log_removal
 from wattloom.databases import DatabaseUnusable, read_once
 
 

@@ -33,10 +33,10 @@ from identity.certificates import Authority
 from identity.digests import agent_id
 from identity.errors import IdentityError
 from identity.existence.receipts import reading_digest
-from market.backup.archive import BackupError, MarketDescription
 from market.backup.lost_admissions import possible_admissions
 from market.backup.lost_invoices import require_at_least
 from market.backup.lost_trades import recover_trades
+from market.backup.tar_file import BackupError, MarketDescription
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
 from market.local_time import local_time

@@ -18,10 +18,10 @@ from sqlalchemy.exc import SQLAlchemyError
 from sqlalchemy.schema import SetTableComment
 
 from identity import files
-from market.portal import database as accounts
 from market.read_model import database as views
 from market.storage import records
 from market.storage.folder import Town
+from market.users import database as accounts
 from wattloom.databases import Database, DatabaseUnusable
 
 MIGRATIONS: Final = {

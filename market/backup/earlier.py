@@ -13,9 +13,9 @@ from typing import IO, Final
 
 from identity.backups import encryption
 from identity.backups.encryption import NotDecrypted
-from market.backup import archive
-from market.backup.archive import ENCRYPTED_SUFFIX, FORMAT_WITHOUT_PARTS, SUFFIX, MarketDescription
+from market.backup import tar_file
 from market.backup.part_store import PartStore
+from market.backup.tar_file import ENCRYPTED_SUFFIX, FORMAT_WITHOUT_PARTS, SUFFIX, MarketDescription
 from wattloom.errors import WattloomError
 
 UNREADABLE: Final = (NotDecrypted, EOFError, OSError, zlib.error, tarfile.TarError)
@@ -32,7 +32,7 @@ def own_backups(folder: Path, facts: MarketDescription) -> list[Path]:
     own = list(folder.glob(timed + name_end(facts)))
     for file in folder.glob(timed + SUFFIX):
         with suppress(WattloomError, OSError):  # an unreadable file may not be our backup
-            if archive.read_manifest(file).facts.market == facts.market:
+            if tar_file.read_manifest(file).facts.market == facts.market:
                 own.append(file)
     return sorted(own, reverse=True)
 
@@ -80,7 +80,7 @@ def is_intact(file: Path, keys: Sequence[str]) -> bool:
                 return False
             else:
                 with gzip.open(content) as stream:
-                    while stream.read(archive.CHUNK_BYTES):
+                    while stream.read(tar_file.CHUNK_BYTES):
                         pass
     except UNREADABLE:
         return False

@@ -23,8 +23,8 @@ from typing import Final, NamedTuple
 from identity import files
 from identity.errors import KeyFileError
 from market.backup import databases
-from market.backup.archive import BackupError
 from market.backup.old_folders import OldFolders
+from market.backup.tar_file import BackupError
 from market.holds.errors import HoldError
 from market.holds.folder import KEY_FILE, SERIES, SETTINGS_FILE, HoldFolder
 from market.holds.tls import certificate_of

@@ -10,29 +10,30 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from identity import files
-from market.backup.archive import BackupError
 from market.backup.printed_numbers import count_lost, next_printed
+from market.backup.tar_file import BackupError
 from market.billing.bank import sepa
 from market.billing.bank.account import balance_of
 from market.billing.bank.account_terms import ACCOUNTS
 from market.billing.bank.items import Receivables
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.payout_limit import REGISTER
-from market.billing.bank.planning import read_invoices
-from market.billing.bank.waiting import WAITING, doubt_waiting, read_waiting
+from market.billing.bank.waiting_payments import WAITING, doubt_waiting, read_waiting
 from market.billing.invoicing import numbering
 from market.billing.invoicing.documents import read_issued
+from market.billing.invoicing.invoice_terms import TERMS, read_terms, write_terms
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_weights import read_weights, write_weights
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import BANK, ISSUED, REMINDERS, Gap
-from market.billing.invoicing.terms import TERMS, read_terms, write_terms
 from market.billing.letters.outbox import MAIL, doubt_unsent
+from market.corrections.decisions import late_decision_backup
 from market.local_time import local_time
 from market.office.homes.lost_homes import misnamed_homes
-from market.office.invoice_runs import late_decision_backup
 from market.office.invoice_runs.after_restore import end_credit_requests, of_lost_homes
 from market.office.invoice_runs.report import last_run
-from market.storage.agenda import INCOMPLETE, WAITS, Duty, agenda
+from market.service.schedule import agenda
+from market.storage.agenda import INCOMPLETE, WAITS, Duty
 from market.storage.folder import Town
 from market.storage.modes import MONTHS
 

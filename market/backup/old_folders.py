@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from identity import files
-from market.backup.archive import MarketDescription
+from market.backup.tar_file import MarketDescription
 from market.storage.folder import RESTORED_TO, SALT_KEY, SETTINGS, Town
 from market.storage.last_backup import last_backup
 from wattloom.errors import WattloomError

@@ -10,8 +10,8 @@ from typing import Final, Literal
 import msgspec
 
 from identity import files
-from market.backup import archive
-from market.backup.archive import ArchivedFile, Part
+from market.backup import tar_file
+from market.backup.tar_file import ArchivedFile, Part
 from wattloom.file_locks import lock_file
 
 PART_NAME: Final = re.compile(r"([a-z]+-\d{4}-\d\d-[0-9a-f]{16})-([0-9a-f]{16})\.tar\.gz(?:\.age)?")
@@ -33,7 +33,7 @@ class PartStore:
 
     def __init__(self, backups: Path, market: str) -> None:
         self._backups = backups
-        self.path = archive.parts_folder(backups, market)
+        self.path = tar_file.parts_folder(backups, market)
         self._described: dict[Path, ArchivedFile] = {}
 
     @contextmanager
@@ -61,7 +61,7 @@ class PartStore:
         if not (name := PART_NAME.fullmatch(file.name)) or not file.is_file():
             return None
         if file not in self._described:
-            self._described[file] = archive.describe_file(file)
+            self._described[file] = tar_file.describe_file(file)
         found = self._described[file]
         return Part(file.name, found.size, found.sha256) if found.sha256.startswith(name[2]) else None
 
@@ -110,7 +110,7 @@ class PartStore:
     def _list_of(self, backup: Path) -> Path:
         """Return the file that lists a backup's parts. It is named by content, so a backup may be renamed."""
         with backup.open("rb") as content:
-            start = content.read(archive.CHUNK_BYTES)
+            start = content.read(tar_file.CHUNK_BYTES)
         return self.path / f"used-by-{hashlib.sha256(start).hexdigest()[:32]}.json"
 
 

@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from identity import files
-from market.backup import archive, listing
-from market.backup.archive import ENCRYPTED_SUFFIX, Contents, Part
-from market.backup.listing import FileStatus, Listing
+from market.backup import file_list, tar_file
+from market.backup.file_list import FileStatus, Listing
 from market.backup.part_store import PartStore, Tell
+from market.backup.tar_file import ENCRYPTED_SUFFIX, Contents, Part
 
 MONTH_FOLDER: Final = re.compile(r"invoices/(\d{4}-\d\d)")
 DOCUMENT: Final = re.compile(r".*-(\d+)\.(?:pdf|csv|csv\.gz)", re.DOTALL)
@@ -80,7 +80,7 @@ class MonthlyParts:
     def holds(self, name: str) -> bool:
         """Tell whether an entry of the market's folder is a folder whose files belong into parts."""
         is_of_parts = name == "readings/done" or name.rpartition("/")[0] == "invoices"
-        return is_of_parts and not listing.LEFT_OUT.fullmatch(name) and (self.root / name).is_dir()
+        return is_of_parts and not file_list.LEFT_OUT.fullmatch(name) and (self.root / name).is_dir()
 
     def store_changed(self, left_out: set[str]) -> None:
         """Find or pack a part for each month, as its files are now."""
@@ -100,7 +100,7 @@ class MonthlyParts:
         """Tell whether the parts still have the market's files, and none of these is half written."""
         states = {}
         for month in self._months(left_out):
-            if listing.is_being_written(month.files):
+            if file_list.is_being_written(month.files):
                 return False
             states[month.label] = self._state_of(month)
         return states == {label: each.state for label, each in self._stored.items()}
@@ -159,7 +159,7 @@ class MonthlyParts:
             if not (month := MONTH_FOLDER.fullmatch(folder)):
                 other_folders.append(folder)
                 continue
-            documents = listing.list_files(self.root, left_out, below=f"{folder}/")
+            documents = file_list.list_files(self.root, left_out, below=f"{folder}/")
             numbers = {int(found[1]) for found in map(DOCUMENT.fullmatch, documents) if found} - taken
             taken |= numbers
             records = self._existing(f"invoices/issued/{number}.json" for number in sorted(numbers))
@@ -177,7 +177,7 @@ class MonthlyParts:
         months = defaultdict[str, Listing](dict)
         for folder in folders:
             kind = "readings" if folder.startswith("readings/") else "accounts"
-            found = listing.list_files(self.root, left_out, below=f"{folder}/", skips=is_taken)
+            found = file_list.list_files(self.root, left_out, below=f"{folder}/", skips=is_taken)
             for name, status in found.items():
                 if status is not None:
                     months[f"{kind}-{_month_of(status)}"][name] = status
@@ -208,26 +208,26 @@ class MonthlyParts:
         return f"{month.label}-{self._fingerprint(month.files)}"
 
     def _state_of(self, month: _Month) -> str:
-        return self._fingerprint(listing.coupled(month.files))
+        return self._fingerprint(file_list.coupled(month.files))
 
     def _pack(self, month: _Month) -> _Stored:
         """Pack a copy of a month's files, because a file that changes while it is packed spoils the part."""
         self.tell(f"the part {month.label} is packed")
-        size_bytes = listing.size_of(month.files)
-        archive.require_room(self.plain, 2 * size_bytes)
+        size_bytes = file_list.size_of(month.files)
+        tar_file.require_room(self.plain, 2 * size_bytes)
         copy, packed = self.plain / "month", self.scratch / "part"
         copy.mkdir(mode=0o700)
         only_files: Listing = {name: status for name, status in month.files.items() if status}
         for folder in {name.rpartition("/")[0] for name in only_files}:
             files.make_folder(copy / folder)
         copied: Listing = {}
-        listing.bring_up_to_date(self.root, copy, only_files, copied)
+        file_list.bring_up_to_date(self.root, copy, only_files, copied)
         # A file that was away for a moment must not count as stored, or every later backup would lack it.
         held = {name: status for name, status in month.files.items() if status is None or name in copied}
         month = month._replace(files=held)
-        archive.pack(copy, Contents.of_folder(copy), packed, encrypt_to=self.encrypt_to)
+        tar_file.pack(copy, Contents.of_folder(copy), packed, encrypt_to=self.encrypt_to)
         shutil.rmtree(copy)
-        found = archive.describe_file(packed)
+        found = tar_file.describe_file(packed)
         name = f"{self._stem_for(month)}-{found.sha256[:16]}{ENCRYPTED_SUFFIX}"
         packed.rename(self.scratch / name)
         return _Stored(Part(name, found.size, found.sha256), month.numbers, self._state_of(month))
@@ -238,11 +238,11 @@ def outgrows_one_file(root: Path) -> bool:
 
     The other half is left for its other files. Counting stops there, so its cost is bounded.
     """
-    free_bytes = archive.MAX_MANIFEST_BYTES // 2
+    free_bytes = tar_file.MAX_MANIFEST_BYTES // 2
     for top in (*root.glob("invoices/*"), root / "readings/done"):
         for place, _, names in os.walk(top):
             folder = os.path.relpath(place, root)
-            free_bytes -= sum(archive.listed_bytes(f"{folder}/{name}") for name in names)
+            free_bytes -= sum(tar_file.listed_bytes(f"{folder}/{name}") for name in names)
             if free_bytes < 0:
                 return True
     return False

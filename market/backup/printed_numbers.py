@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from market.backup.archive import BackupError
-from market.billing.bank.planning import read_invoices
+from market.backup.tar_file import BackupError
+from market.billing.bank.next_files import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import issued_numbers, read_gap

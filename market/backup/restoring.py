@@ -16,24 +16,24 @@ from msgspec.structs import asdict
 from identity import files
 from identity.backups.recovery_code import RecoveryCode
 from identity.certificates import Authority
-from market.backup import archive, databases, hold_node, lost_invoices, settings_edits
+from market.backup import databases, hold_node, lost_invoices, settings_edits, tar_file
 from market.backup.access import end_access
-from market.backup.archive import BackupError, MarketDescription
 from market.backup.catching_up import Missed, catch_up
 from market.backup.encryption import keys_near
 from market.backup.lost_invoices import Resumed
 from market.backup.old_folders import find_old_folders, find_renamed, note_restore
 from market.backup.printed_numbers import count_lost
 from market.backup.revoked_keys import revoke_again
+from market.backup.tar_file import BackupError, MarketDescription
 from market.backup.verifying import problems_of
 from market.billing.invoicing.numbering import Gap
 from market.local_time import local_time
 from market.office.changes.change_log import log_restore
-from market.portal.people.accounts import Accounts
 from market.service.duties.erasure import ask_for_erasure, erase_due
 from market.storage.folder import SETTINGS, Town
 from market.storage.last_backup import note_backup
 from market.storage.ledger import endpoint_of
+from market.users.user_accounts import Accounts
 from network.client import Client, Clock
 from wattloom.errors import WattloomError
 
@@ -103,7 +103,7 @@ def restore(
     with _filling(folder) as scratch, ExitStack() as until_moved:
         tell("the backup is unpacked and checked")
         keys = wishes.keys or keys_near(file)
-        facts = archive.unpack(file, scratch, keys=keys).facts
+        facts = tar_file.unpack(file, scratch, keys=keys).facts
         warnings: list[str] = []
         problems = problems_of(scratch, warn=warnings.append)
         notes = [f"damaged before the backup: {each}" for each in (*problems, *warnings)]

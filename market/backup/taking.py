@@ -21,12 +21,12 @@ from typing import Final, NamedTuple
 from identity import files
 from identity.backups.encryption import public_key_of
 from identity.backups.recovery_code import TEMPORARY_KEYS, RecoveryCode, stored_keys, with_sealed_keys
-from market.backup import archive, databases, earlier, encryption, listing
-from market.backup.archive import ENCRYPTED_SUFFIX, SUFFIX, BackupError, Manifest, MarketDescription, Part
-from market.backup.listing import OF_RESIDENTS, Listing
+from market.backup import databases, earlier, encryption, file_list, tar_file
+from market.backup.file_list import OF_RESIDENTS, Listing
 from market.backup.migration_copies import delete_old_copies
 from market.backup.part_store import PartStore, Tell
 from market.backup.parts import MonthlyParts, outgrows_one_file
+from market.backup.tar_file import ENCRYPTED_SUFFIX, SUFFIX, BackupError, Manifest, MarketDescription, Part
 from market.backup.verifying import height_of, problems_of
 from market.billing.invoicing.numbering import last_number
 from market.service import contents
@@ -165,7 +165,7 @@ def _write(
         problems += _problems_of(town, copy, months, warnings.append)
         tell("the copy is packed")
         parts = months.parts if months else []
-        archive.pack(copy, Manifest.of(copy, facts, parts), packed, encrypt_to=recipients)
+        tar_file.pack(copy, Manifest.of(copy, facts, parts), packed, encrypt_to=recipients)
         if codes and not (earlier.can_check(packed, codes) and earlier.is_intact(packed, codes)):
             raise BackupError(
                 "%(folder)s: does not return what was written to it; check its disk", folder=folder
@@ -320,29 +320,29 @@ def _copy_at_one_moment(
     own = [databases.file_of(url) for url in databases.urls_of(town).values()]
     apart = {file for file in own if file is not None}
     apart |= {town.path.resolve() / f"{name}.db" for name in databases.MIGRATIONS}
-    list_files = partial(listing.list_files, town.path, left_out, apart=apart)
+    list_files = partial(file_list.list_files, town.path, left_out, apart=apart)
     if months:
         list_files = partial(list_files, skips=months.holds)
     listed = list_files()
     stores = (*apart, town.ledger().data_path / "data.mdb")
-    size = listing.size_of(listed) + sum(map(_used_bytes, stores))
-    archive.require_room(copy, 2 * size)  # the copy, and the archive
+    size = file_list.size_of(listed) + sum(map(_used_bytes, stores))
+    tar_file.require_room(copy, 2 * size)  # the copy, and the archive
     copied: Listing = {}
     attempts, until_s = 0, math.inf
     while time.monotonic() < until_s:
         if months:
             months.store_changed(left_out)
         tell("files and databases are copied")
-        listing.bring_up_to_date(town.path, copy, listed, copied)
+        file_list.bring_up_to_date(town.path, copy, listed, copied)
         with databases.snapshots(town) as snapshots:
             at_s = int(time.time())
             listed = list_files()
-            is_still = listing.coupled(listed) == listing.coupled(copied)
-            is_still = is_still and not listing.is_being_written(listed)
+            is_still = file_list.coupled(listed) == file_list.coupled(copied)
+            is_still = is_still and not file_list.is_being_written(listed)
             if is_still and (months is None or months.are_unchanged(left_out)):
                 others = {name: it for name, it in copied.items() if not OF_RESIDENTS.fullmatch(name)}
                 newest = {name: it for name, it in listed.items() if OF_RESIDENTS.fullmatch(name)}
-                listing.bring_up_to_date(town.path, copy, others | newest, copied)
+                file_list.bring_up_to_date(town.path, copy, others | newest, copied)
                 for snapshot in snapshots:
                     snapshot.copy_to(copy)
                 return at_s

@@ -8,8 +8,8 @@ from tempfile import gettempdir
 from typing import Final
 
 from market import inventory
-from market.backup import archive, databases
-from market.backup.archive import BackupError, MarketDescription
+from market.backup import databases, tar_file
+from market.backup.tar_file import BackupError, MarketDescription
 from market.billing.bank.journal import read_journal
 from market.billing.invoicing.numbering import last_number, require_whole
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
@@ -46,10 +46,10 @@ def verify(
     """
     with scratch_folder(Path(gettempdir()), "wattloom-backup-") as folder:
         tell("each file is compared with its SHA-256")
-        facts = archive.unpack(file, folder, keys=keys).facts
+        facts = tar_file.unpack(file, folder, keys=keys).facts
         tell("keys, databases, invoices and ledger are opened")
         if problems := problems_of(folder, warn=warn):
-            raise archive.BackupDamaged(file, str(join_messages(problems)))
+            raise tar_file.BackupDamaged(file, str(join_messages(problems)))
         if replay and facts.is_solo and facts.height:
             verify_ledger(
                 LedgerFolder(folder / "ledger"),

@@ -18,9 +18,9 @@ from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode
 from identity import files
-from market.billing.bank import orders
+from market.billing.bank import payment_orders
 from market.billing.bank.journal import Journal, JournalStep, read_step
-from market.billing.bank.orders import Order
+from market.billing.bank.payment_orders import Order
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.numbering import BANK, BANK_RECORD, ISSUED, REMINDERS, issued_numbers
@@ -223,8 +223,8 @@ class Index:
                 self.reopen(_owed_numbers(name))
             elif name.startswith("booked"):
                 continue
-            elif orders.FILE.fullmatch(name.removesuffix(".xml")):
-                self._add_orders(orders.read_file(self.folder / BANK / name))
+            elif payment_orders.FILE.fullmatch(name.removesuffix(".xml")):
+                self._add_orders(payment_orders.read_file(self.folder / BANK / name))
             self.insert("stamps", name, stamps[name])
         done = sum(name.startswith("booked") for name in known)
         for turn in range(sum(name.startswith("booked") for name in stamps)):

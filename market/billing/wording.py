@@ -15,7 +15,7 @@ from typing import Final, Self
 from babel.dates import format_date, format_time
 
 from market.billing.bank import swiss
-from market.billing.bank.addresses import country_of_address
+from market.billing.bank.postal_addresses import country_of_address
 from market.billing.customers import Language, Utility
 from market.translation import LOCALES, SWISS_WORDS, translate
 from market.translation import later as later

@@ -14,9 +14,9 @@ from identity import files
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import ClientIdentity
 from market.commands.market.portal import invite, last_url
-from market.portal.people.accounts import Accounts
 from market.storage.folder import KEY_DAYS, NO_MARKET, SETTINGS, TOWN_FOLDER, Town
 from market.storage.settings_template import GATEWAY_CA
+from market.users.user_accounts import Accounts
 from network.consortium.expiry import end_of, is_due
 from network.consortium.gateways import gateway_addresses, gateway_roots
 from network.consortium.layout import NetworkFolder

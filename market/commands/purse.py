@@ -19,7 +19,7 @@ from identity.credentials import ClientIdentity, load_roots
 from identity.parsing import parse
 from identity.passphrases import PassphraseFile, read_passphrase
 from market.commands.hold import ChainId, GatewayCa, Gateways
-from market.holds.access import LedgerAccess, read_access, write_access
+from market.holds.connection_settings import LedgerAccess, read_access, write_access
 from market.holds.errors import WalletUnusable
 from market.holds.home import Payment, PurseOwner
 from market.holds.ordering import fill_purses, order_purses, renew_purse

@@ -18,7 +18,7 @@ from market.meter_files.curves.coverage import Coverage, coverage_of, coverage_w
 from market.meter_files.curves.plausibility import MAX_IN_WHOLE_KWH
 from market.meter_files.curves.registers import in_steps
 from market.meter_files.findings import FileFindings, Treatment
-from market.meter_files.large.joining import netted
+from market.meter_files.large.joined_files import netted
 from market.meter_files.large.survey import survey
 from market.meter_files.meter_file import BEHIND_METER, MeteredHome, MeterFile, read_meter_file
 from market.meter_files.meter_table.layouts import OPEN, draft_text

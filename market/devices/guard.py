@@ -14,12 +14,10 @@ from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Starting, Telemetry, Weather
 from market.agents.wording import distinct
-from market.devices.advice import in_addon
 from market.devices.back_off import PAUSE_S, BackOff
 from market.devices.budgets import Budgets
 from market.devices.compressor import Compressor
 from market.devices.level import UnseenDischarge, lowered
-from market.devices.limits import within_limits
 from market.devices.links import (
     BATTERY,
     CAR,
@@ -37,6 +35,8 @@ from market.devices.obedience import Obedience, describe_power, describe_set_poi
 from market.devices.other_batteries import OtherBatteries
 from market.devices.plausibility import Plausibility, frozen_powers, too_old
 from market.devices.record import DeviceRecord
+from market.devices.remedies import in_addon
+from market.devices.safety_limits import within_limits
 from wattloom.logs import log
 from wattloom.messages import Message, Text, join_messages, message_of
 

@@ -6,9 +6,9 @@ import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from market.devices.advice import run_check
 from market.devices.links import BATTERY, CAR, SET_POINT_OF, DeviceTraits, device_label
 from market.devices.plausibility import NOISE_W, Doubts
+from market.devices.remedies import run_check
 from wattloom.messages import Message, Text, figure
 
 if TYPE_CHECKING:

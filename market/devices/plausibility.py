@@ -6,7 +6,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Telemetry
-from market.devices.advice import in_addon
+from market.devices.remedies import in_addon
 from market.households.kinds import BATTERY, KINDS, LOADS
 from wattloom.messages import Message, Text, figure
 

@@ -12,7 +12,7 @@ from identity.credentials import ClientIdentity, SigningKey
 from identity.existence.signers import OpenSslSigner
 from identity.existence.witness_keys import WitnessKey
 from identity.parsing import parse
-from market.holds.access import LedgerAccess, read_access, write_access
+from market.holds.connection_settings import LedgerAccess, read_access, write_access
 from market.holds.errors import HoldNodeUnusable
 from network.client import AsyncClient
 from wattloom.formats import FolderFormat

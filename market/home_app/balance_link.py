@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
-from market.agents.control.balance import BalanceAnswer, BalanceReport, Signal
+from market.agents.control.live_balance import BalanceAnswer, BalanceReport, Signal
 from market.households.consent import Purpose
 
 if TYPE_CHECKING:  # `wattloom home status` loads no solver

@@ -12,7 +12,7 @@ from msgspec.structs import asdict, replace
 from identity import files
 from identity.credentials import SigningKey
 from market.agents.pairing import HomeEquipment, MarketFacts, MemberFacts
-from market.devices.advice import in_addon
+from market.devices.remedies import in_addon
 from market.home_app.alone.tariff import OwnFacts
 from market.home_app.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.home_app.store import HomeStore

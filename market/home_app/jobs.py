@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from market.devices.advice import in_addon
+from market.devices.remedies import in_addon
 from market.holds.errors import HoldError, NodeSilent
 from market.home_app.clock import HomeClock
 from market.home_app.link import LedgerAway

@@ -27,15 +27,15 @@ from market.devices.broker import Broker
 from market.devices.settings import BrokerSettings
 from market.local_time import SlotCalendar, time_zone
 from market.smart_meter import vouching
-from market.smart_meter.addresses import Address, ServiceAddress
 from market.smart_meter.counting import FilteredCounter
 from market.smart_meter.errors import AlreadyRead, MeterError, MeterUnusable
 from market.smart_meter.meter import STATE_FILE, Meter, counter_path
 from market.smart_meter.reader_fields import ReaderFields, ReaderSettings
+from market.smart_meter.receipt_messages import REPORTS_EVERY_S
 from market.smart_meter.register_filter import MAX_POWER_KW, ReaderFault, ReaderLimits, RegisterMessage
 from market.smart_meter.registers import BRIDGED_S
-from market.smart_meter.reports import REPORTS_EVERY_S
 from market.smart_meter.running import RunningMeter, open_epochs, open_meter
+from market.smart_meter.server_addresses import Address, ServiceAddress
 from network.client import Client, list_all
 from wattloom.errors import WattloomError
 from wattloom.file_locks import lock_file

@@ -30,7 +30,7 @@ from market.agents.pairing import Nothing
 from market.agents.private import facts
 from market.agents.private.desk import PRIVATE, AskedOrder, PrivateTradeStore
 from market.agents.private.facts import AskCountersignature, TradingFacts
-from market.agents.private.held import plan_again
+from market.agents.private.held_trades import plan_again
 from market.agents.private.purses import TradingHome
 from market.agents.private.receipts import MeterReceipts
 from market.agents.private.sale_outlook import SaleOutlook, read_outlook

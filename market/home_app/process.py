@@ -11,10 +11,10 @@ from typing import Final, Generic, Protocol, TypeVar
 import msgspec
 
 from market.agents.agent import HOLD_S, Agent
-from market.agents.batch import SignalOf, step
 from market.agents.control.override import Override
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.ledger import Ledger
+from market.agents.main_loop import SignalOf, step
 from market.agents.pairing import MarketFacts
 from market.agents.ports import DeviceError
 from market.agents.wording import as_english, distinct

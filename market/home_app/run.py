@@ -11,17 +11,17 @@ from msgspec.structs import replace
 
 from chaincode.services.records import EventRef
 from market.agents import pairing
-from market.agents.alone import relive_alone
-from market.agents.batch import LEDGER_WITHIN_S
-from market.agents.control.balance import BalanceAnswer
+from market.agents.control.live_balance import BalanceAnswer
 from market.agents.forecast.book_prices import KnownBooks
 from market.agents.forecast.community import KnownFlow
 from market.agents.grid.envelopes import KnownLimits
 from market.agents.grid.services import OwnServices, note_skipped
 from market.agents.ledger import OwnLedger, StandaloneLedger, exchange_over
+from market.agents.main_loop import LEDGER_WITHIN_S
 from market.agents.private.desk import PRIVATE
-from market.agents.private.held import HeldTrades
+from market.agents.private.held_trades import HeldTrades
 from market.agents.private.trader import STEP_S
+from market.agents.without_community import relive_alone
 from market.devices.sensors import Figures
 from market.devices.statistics import SettledSlot
 from market.grid.baselines import Baseline

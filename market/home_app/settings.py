@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Meta
 
 from market.agents.pairing import HomeEquipment
-from market.devices.advice import in_addon
+from market.devices.remedies import in_addon
 from market.devices.settings import EVCC, HOME_ASSISTANT, DevicesSettings, as_toml
 from market.home_app.alone.tariff import OwnTariff
 from market.home_app.page.settings import PageSettings

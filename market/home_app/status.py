@@ -11,7 +11,7 @@ from market.agents.month_peak import MonthPeak, month_peak
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.wording import as_english
-from market.devices.advice import START_CHECK, in_addon
+from market.devices.remedies import START_CHECK, in_addon
 from market.home_app.alone.saving import DAYS_NOTE, DaySaving
 from market.home_app.balance_link import BalanceStatus
 from market.home_app.checks.results import CheckReport, load_report

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from market.agents.pairing import BILLED_DAYS, SettledDay
 from market.agents.store import Plan
-from market.home_app.history import in_calendar
+from market.home_app.converted_readings import in_calendar
 from market.households.appliances import Appliance, ApplianceRun, swapped
 from market.households.devices import CarWish
 from market.households.household import Household

@@ -11,7 +11,7 @@ import msgspec
 from identity.credentials import SigningKey
 from market.agents import pairing
 from market.agents.portal_refusals import REFUSALS
-from market.devices.advice import in_addon
+from market.devices.remedies import in_addon
 from market.home_app.settings import HomeError
 from market.tariffs.spot import is_loopback
 from network.client.release import UPGRADE_REMEDY

@@ -20,9 +20,9 @@ from market.meter_files.meter_table.part_names import PartName, other_medium, re
 from market.meter_files.meter_table.partitions import with_partition_columns
 from market.meter_files.meter_table.reader import record_table
 from market.meter_files.meter_table.split_tables import TablePart, inspect_part, join_tables
-from market.meter_files.meter_table.words import NOT_ELECTRICITY, read_name
-from market.meter_files.splits.deliveries import Deliveries
+from market.meter_files.meter_table.vocabulary import NOT_ELECTRICITY, read_name
 from market.meter_files.splits.reading import REPORTS, read_part, record_points
+from market.meter_files.splits.series_choice import Deliveries
 from market.meter_files.standards.edifact import signs_of
 from market.meter_files.standards.green_button import record_green_button
 from market.meter_files.standards.mscons import Mscons, first_date_s

@@ -6,8 +6,8 @@ from typing import Final
 import numpy as np
 
 from market.meter_files.meter_days import MeterDay
-from market.meter_files.splits.deliveries import SeriesDelivery
 from market.meter_files.splits.points import STEP_S, EnergyCurve
+from market.meter_files.splits.series_choice import SeriesDelivery
 from market.meter_files.tables.table import DataError
 
 CLOCK_LEEWAY_S: Final = 120

@@ -19,7 +19,7 @@ from market.meter_files.curves.registers import add_registers
 from market.meter_files.curves.series import TimeSeries, place_in_time
 from market.meter_files.file_formats import record_file
 from market.meter_files.findings import FileFindings, WarningKind
-from market.meter_files.splits.deliveries import SeriesDelivery
+from market.meter_files.splits.series_choice import SeriesDelivery
 from market.meter_files.tables.table import DataError, NoReadings, NotMeasured, reading
 from wattloom.messages import Message, join_messages
 

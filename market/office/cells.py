@@ -12,7 +12,7 @@ from datetime import date, timedelta
 from decimal import Decimal
 from typing import Final
 
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.moments import DateOrder, NotAMoment, UnknownOrder, is_day_number, read_moment
 from market.meter_files.tables.numbers import GAPS
 from market.tariffs.mistakes import HIGHEST_USUAL_CENTS

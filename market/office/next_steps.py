@@ -5,9 +5,9 @@ from datetime import date
 import msgspec
 
 from market.billing.bank.journal import read_step
+from market.billing.invoicing.invoice_terms import PERIOD_MONTHS
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import BANK, last_number
-from market.billing.invoicing.terms import PERIOD_MONTHS
 from market.billing.letters.outbox import MailState
 from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.changed_months import changed_months

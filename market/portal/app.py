@@ -14,8 +14,9 @@ from identity import files
 from identity.digests import is_for_load_tests
 from market.billing.bank.swiss import FRANCS
 from market.portal import description, health
-from market.portal.api import guard as api
+from market.portal.api import access as api
 from market.portal.api.operations import PREFIX
+from market.portal.chart_periods import UnknownPeriod
 from market.portal.console import pages as console
 from market.portal.context import Portal, own_household, the_account
 from market.portal.cookies import name_cookies
@@ -47,18 +48,17 @@ from market.portal.official_split import (
     leave_out_market,
     leave_out_trading,
 )
+from market.portal.open_decisions import waiting
 from market.portal.order_status import explain_orders
 from market.portal.paging import page_of, page_url
-from market.portal.people import access, account, details, homes, sign_in, sign_on, unsent
+from market.portal.people import access, account_page, details, homes, sign_in, sign_on, unsent
 from market.portal.people.passwords import WrongPassword
-from market.portal.periods import UnknownPeriod
 from market.portal.real_prices import OWN_VAT
 from market.portal.tariff_changes import follow_tariff
 from market.portal.today import page as today
 from market.portal.today import wording
 from market.portal.trading import book_page, desk_pages, orders, private_page, requests, trades_page
 from market.portal.trading import page as trading
-from market.portal.waiting import waiting
 from market.storage.book_gate import follow_book_gate
 from market.storage.folder import Town
 from wattloom.errors import WattloomError
@@ -92,7 +92,7 @@ PAGES: Final = (
     homes.bp,
     console.bp,
     office.bp,
-    account.bp,
+    account_page.bp,
     details.bp,
     notices.bp,
     sign_in.bp,

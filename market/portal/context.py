@@ -17,7 +17,6 @@ from market.office.customers.own_prices import HomePrices, PriceBook
 from market.portal.formats import EXTENSION
 from market.portal.home.live_reports import LiveReports
 from market.portal.home.mandates import KnownMandates
-from market.portal.people.accounts import Account, Accounts
 from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
 from market.read_model.views import Views
@@ -29,6 +28,7 @@ from market.storage.records.change_log import ChangeAuthor, ChangeWay
 from market.storage.size_cache import SizeCache
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.tariff import SlotPrices, Tariff
+from market.users.user_accounts import Account, Accounts
 from network.client.shared import SharedQueries
 from wattloom.supervision import Supervisor
 

@@ -13,8 +13,8 @@ from market.office.customers.lookup import homes_customers
 from market.office.customers.search import customers_version
 from market.portal.context import the_portal
 from market.portal.language import gettext
-from market.portal.people.accounts import OFFICE
-from market.portal.people.permissions import CUSTOMER_DATA
+from market.users.permissions import CUSTOMER_DATA
+from market.users.user_accounts import OFFICE
 from wattloom.errors import WattloomError
 from wattloom.messages import Message
 

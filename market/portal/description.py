@@ -10,8 +10,8 @@ import msgspec
 from flask import Blueprint, Flask, Response, current_app, jsonify
 from werkzeug.routing import Rule
 
-from market.portal.answers import PageResponse
 from market.portal.people.access import public
+from market.portal.responses import PageResponse
 
 bp = Blueprint("description", __name__)
 

@@ -15,9 +15,9 @@ from werkzeug.exceptions import BadRequest, ServiceUnavailable
 from identity.errors import IdentityError
 from market.portal.context import Portal, the_portal
 from market.portal.people.access import public, sees_customer
-from market.portal.people.accounts import OFFICE
 from market.service.health.checks import START_DATABASE
 from market.storage.key_faults import key_fault, note_key_fault
+from market.users.user_accounts import OFFICE
 from wattloom.clock_guard import ClockLeapt
 from wattloom.health import Check, Part, State, reason_of, worst
 from wattloom.lock_waits import REQUEST_S, waiting_at_most

@@ -13,7 +13,7 @@ import uvicorn
 from flask import Flask
 from sqlalchemy.exc import SQLAlchemyError
 
-from market.portal.api.guard import token_of
+from market.portal.api.access import token_of
 from market.portal.api.operations import PREFIX
 from market.portal.asgi import Message, Receive, Send, refuse, show_page
 from market.portal.context import Portal
@@ -21,10 +21,10 @@ from market.portal.formats import EXTENSION
 from market.portal.office.split_upload import LONGEST_SPLIT_UPLOAD
 from market.portal.office.uploads import LONGEST_OFFICE_FORM, LONGEST_UPLOAD, UPLOAD_PATHS
 from market.portal.people.access import current_account
-from market.portal.people.accounts import OFFICE, Account, Role
 from market.portal.people.throttle import network_of
 from market.portal.proxies import THIS_MACHINE
 from market.portal.today.page_cache import KEPT_S
+from market.users.user_accounts import OFFICE, Account, Role
 from wattloom.health import Part, State
 from wattloom.processes import STOP_S, StoppableThreads, stopping_within
 from wattloom.rpc.server import allow_many_connections

@@ -10,12 +10,12 @@ from identity.tls import TlsFolder
 from market.negotiation.mailbox import silent_servers
 from market.negotiation.routing import COPIES
 from market.negotiation.server import BackboneServer
+from market.readings.meter_enrolment import MarketIdentityFolder
 from market.service.health.moment import some_of
 from market.service.hold_node import LOOK_S, NotReady
 from market.service.market import Market
 from market.service.private_trading import trading_facts
 from market.storage import own_servers
-from market.storage.meter_enrolment import MarketIdentityFolder
 from network.client import list_all_async
 from wattloom.health import Part, State
 from wattloom.messages import Message, Remedy

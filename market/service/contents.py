@@ -23,22 +23,22 @@ from identity.credentials import is_in_token, load_pem
 from identity.tls import TlsIdentity
 from market import inventory
 from market.agents.private.desk import PRIVATE
-from market.billing.bank import account_terms, journal, orders, waiting
+from market.billing.bank import account_terms, journal, payment_orders, waiting_payments
 from market.billing.bank.collection import Collection
 from market.billing.index import stamp_of
-from market.billing.invoicing import numbering, terms
+from market.billing.invoicing import invoice_terms, numbering
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.table_files import PLAIN, read_table, table_file
 from market.billing.letters.reminders import read_reminder
-from market.office.invoice_runs.late_decision_backup import read_decisions
-from market.office.invoice_runs.late_invoicing import read_late_corrections
+from market.corrections.decisions.late_decision_backup import read_decisions
+from market.corrections.decisions.late_invoicing import read_late_corrections
+from market.corrections.marks.price_corrections import read_corrections
 from market.office.invoice_runs.report import last_run
-from market.storage.example_decisions import read_example_decisions
+from market.pricing.example_decisions import read_example_decisions
+from market.readings.meter_enrolment import require_register
 from market.storage.folder import Town
 from market.storage.heartbeat import file_of, read_note, write_note
-from market.storage.meter_enrolment import require_register
 from market.storage.on_demand import read_rounds
-from market.storage.price_corrections import read_corrections
 from market.storage.size_cache import SizeCache
 from market.tariffs.stored_prices import Stage, StoredPrices
 from wattloom.errors import WattloomError
@@ -187,7 +187,7 @@ KINDS: Final = (
     Kind("tariffs/spot", rf"{DAY}(\.provisional|\.pending|\.late)?\.csv", _spot_prices),
     Kind("invoices", "FORMAT", lambda town, _: numbering.INVOICES_FOLDER.require(town.invoices)),
     Kind("invoices", r"accounts\.json", lambda town, _: account_terms.read_terms(town.invoices)),
-    Kind("invoices", r"terms\.json", lambda town, _: terms.read_terms(town.invoices, "month")),
+    Kind("invoices", r"terms\.json", lambda town, _: invoice_terms.read_terms(town.invoices, "month")),
     Kind("invoices", r"restored\.json", lambda town, _: numbering.read_gap(town.invoices)),
     Kind("invoices", r"last-run\.json", lambda town, _: last_run(town), is_large=True),
     Kind("invoices", r"late-corrections\.json", lambda town, _: read_late_corrections(town)),
@@ -196,7 +196,10 @@ KINDS: Final = (
     Kind("invoices/issued", r"\d+\.json", _invoice),
     Kind("invoices/reminders", r"\d+\.json", _reminder),
     Kind(
-        "invoices/bank", r"waiting\.json", lambda town, _: waiting.read_waiting(town.invoices), is_large=True
+        "invoices/bank",
+        r"waiting\.json",
+        lambda town, _: waiting_payments.read_waiting(town.invoices),
+        is_large=True,
     ),
     Kind("invoices/bank", r"booked-\d+\.json", lambda _, file: journal.read_step(file), is_large=True),
     Kind(
@@ -205,7 +208,11 @@ KINDS: Final = (
         lambda _, file: decode(file.read_bytes(), Collection),
         is_large=True,
     ),
-    Kind("invoices/bank", rf"({orders.FILE.pattern})\.xml", lambda _, file: orders.read_file(file)),
+    Kind(
+        "invoices/bank",
+        rf"({payment_orders.FILE.pattern})\.xml",
+        lambda _, file: payment_orders.read_file(file),
+    ),
     Kind("identity", "FORMAT", _json),
     Kind("identity", r"identity\.db", lambda _, file: require_register(file)),
     Kind("identity/**", r".+\.(key|pem)", _pem),

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from sqlalchemy.exc import DBAPIError
 
 from chaincode.transactive.grid_records import DayLimits
-from market.agents import batch
+from market.agents import main_loop
 from market.agents.agent import Agent
 from market.agents.appliance_starts import read_runs, start_due
 from market.agents.bounds import steerable
@@ -183,7 +183,9 @@ class Hosting:
             if start_s not in self._simulated_s:
                 self._link_out_of_date(agents, start_s)
                 self._simulated_s = range(start_s, at_s + 1)
-                batch.live_through(agents, start_s, signal_of=self.balance.signal, part_s=self._simulated_s)
+                main_loop.live_through(
+                    agents, start_s, signal_of=self.balance.signal, part_s=self._simulated_s
+                )
             return agents
 
     async def end_slot(self, homes: Sequence[Household], start_s: int) -> list[Agent]:
@@ -193,7 +195,7 @@ class Hosting:
             async with self._busy:
                 agents = self._host(homes)
                 await self._simulate(self.houses, agents, homes, start_s)
-                await batch.begin_slot(agents, end_s, self._executor, save_idle=self._save_idle)
+                await main_loop.begin_slot(agents, end_s, self._executor, save_idle=self._save_idle)
         else:
             agents = await self._end_real_slot(homes, end_s)
         self._name_unsteered(agents)
@@ -219,7 +221,9 @@ class Hosting:
         """Plan the homes without a link to devices; the ticks plan the others."""
         unlinked = {agent: agent.household for agent in agents if agent.devices is None}
         save = partial(self._save_unchanged, unlinked)
-        await batch.begin_slot(list(unlinked), start_s, self._beside, save=save, save_idle=self._save_idle)
+        await main_loop.begin_slot(
+            list(unlinked), start_s, self._beside, save=save, save_idle=self._save_idle
+        )
 
     def _save_idle(self, agents: Sequence[Agent], empty: Plan) -> None:
         """Store one empty plan for all homes with only a meter, except those linked or removed meanwhile."""
@@ -237,7 +241,7 @@ class Hosting:
             home = stored.get(agent.household.home)
             if home is not None and steerable(home)[0] == planned_for[agent] and agent.devices is None:
                 unchanged[agent] = plan
-        batch.save_plans(unchanged)
+        main_loop.save_plans(unchanged)
 
     def _name_unsteered(self, agents: Sequence[Agent]) -> None:
         """Report the homes without a plan in a health check, which is first listed when there is one."""
@@ -304,7 +308,7 @@ class Hosting:
         linked = await self._beside.in_tick(self._read, agents, now_s)
         await self.planner.after_reading(linked, now_s, within_s=QUICK_PLANS_S)
         # Even without linked homes, agents at home need the signal.
-        await self._beside.in_tick(partial(batch.steer, signal_of=self.balance.signal), linked, now_s)
+        await self._beside.in_tick(partial(main_loop.steer, signal_of=self.balance.signal), linked, now_s)
 
     def _check_steering(self, agents: Sequence[Agent]) -> None:
         if isinstance(self.houses, SilentHouses):
@@ -328,10 +332,10 @@ class Hosting:
 
     def _read(self, agents: Sequence[Agent], now_s: int) -> list[Agent]:
         """Take up changed settings, read the devices and start appliances; return the linked agents."""
-        batch.reload_households(_linked(agents))
+        main_loop.reload_households(_linked(agents))
         self._link([agent for agent in agents if self._has_changed(agent)], now_s)
         linked = _linked(agents)
-        batch.observe(linked, now_s)
+        main_loop.observe(linked, now_s)
         start_due(read_runs(linked, now_s), now_s)
         return linked
 
@@ -369,13 +373,13 @@ class Hosting:
             await self._go_back(agents, start_s)
         if is_simulated:
             self._link_out_of_date(agents, end_s)
-            batch.observe(agents, end_s)
+            main_loop.observe(agents, end_s)
             return
         if start_s in self._simulated_s:
             self._simulate_rest(agents, range(self._simulated_s.stop, end_s))
         else:
             self._link_out_of_date(agents, start_s)
-            batch.live_through(agents, start_s, signal_of=self.balance.signal)
+            main_loop.live_through(agents, start_s, signal_of=self.balance.signal)
         self._keep_counted(await houses.counted_wh(homes, start_s), start_s)
 
     def _simulate_rest(self, agents: Sequence[Agent], rest_s: range) -> None:
@@ -384,11 +388,11 @@ class Hosting:
         self._simulated_s = range(0)
         unchanged = [agent for agent in agents if not self._has_changed(agent)]
         changed = [agent for agent in agents if self._has_changed(agent)]
-        batch.live_through(unchanged, start_s, signal_of=self.balance.signal, part_s=rest_s)
+        main_loop.live_through(unchanged, start_s, signal_of=self.balance.signal, part_s=rest_s)
         for agent in changed:
             agent.open_slots.pop(start_s, None)
         self._link(changed, start_s)
-        batch.live_through(changed, start_s)
+        main_loop.live_through(changed, start_s)
 
     def _link_out_of_date(self, agents: Sequence[Agent], at_s: int) -> None:
         """Link simulated devices again if they are at another time, or if their home has changed."""
@@ -409,8 +413,8 @@ class Hosting:
         for agent in agents:
             agent.plan = None
         self._link(agents, start_s)
-        batch.observe(agents, start_s)
-        await batch.begin_slot(agents, start_s, self._executor)
+        main_loop.observe(agents, start_s)
+        await main_loop.begin_slot(agents, start_s, self._executor)
 
     def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:
         """Store each simulated meter's reading of one slot; earlier slots without one are marked missing."""

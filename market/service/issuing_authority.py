@@ -34,6 +34,7 @@ from identity.errors import IdentityError
 from identity.parsing import describe, parse
 from market.endpoint import Endpoint
 from market.households.household import Household
+from market.readings.meter_enrolment import SIMULATED_METERS
 from market.service.market import submit_once
 from market.service.renewal import (
     AT_ONCE,
@@ -49,7 +50,6 @@ from market.service.renewal import (
 )
 from market.storage.folder import KEY_DAYS, METER_ADMIN, PAIRING, Town
 from market.storage.key_faults import NEXT, NEXT_OWN
-from market.storage.meter_enrolment import SIMULATED_METERS
 from network.client import AsyncClient
 from wattloom import DAY_S
 

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from chaincode.transactive.grid_records import ALL, DayLimits
 from market.agents.agent import Agent
-from market.agents.batch import signal_in
-from market.agents.control.balance import FRESH_S, BalanceAggregator, MeteredLimit, Signal
 from market.agents.control.balance_history import BalanceHistory, DayFlow
+from market.agents.control.live_balance import FRESH_S, BalanceAggregator, MeteredLimit, Signal
 from market.agents.grid.envelopes import envelopes_of
+from market.agents.main_loop import signal_in
 from market.agents.ports import DeviceError, Devices
 from market.households.household import Household
 from market.local_time import SlotCalendar

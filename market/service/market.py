@@ -24,7 +24,7 @@ from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.ledger import binding_wh, shared_prices_of, tariffs_of
 from market.agents.orders.demand import OrderSlot
 from market.agents.private.desk import PRIVATE
-from market.agents.private.held import HeldTrades
+from market.agents.private.held_trades import HeldTrades
 from market.billing.bills.billed import read_traded
 from market.endpoint import Endpoint, LedgerClient
 from market.homes.checks import FloatArray

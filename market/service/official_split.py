@@ -6,11 +6,11 @@ It runs the ledger and does the housekeeping. Bills and invoices wait for the tr
 import asyncio
 from typing import Final
 
+from market.readings.inbox import import_inbox
 from market.service.duties.erasure import erase_due
 from market.service.market import Market
 from market.service.payments import count_payments
 from market.storage.ledger import extend_certificate
-from market.storage.readings.inbox import import_inbox
 from wattloom.health import Part
 from wattloom.logs import log
 from wattloom.supervision import Task

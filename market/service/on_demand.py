@@ -10,9 +10,10 @@ from chaincode.accounts.errors import InsufficientFunds
 from chaincode.metering.errors import NothingDue
 from chaincode.metering.records import HomePeriod
 from market.billing.bills.key import BillingError, make_period
-from market.office.invoice_runs.late_invoicing import mark_again, mark_outdated
+from market.corrections.decisions.late_invoicing import mark_again, mark_outdated
 from market.office.invoice_runs.report import invoiced_through
 from market.office.invoice_runs.waiting_days import LOOK_S, waiting_days
+from market.pricing.unmeant_prices import require_own_prices
 from market.service.duties.bills import bill_day, bills_on_ledger
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.duties.opening import open_own_account
@@ -20,7 +21,6 @@ from market.service.duties.registration import gather
 from market.service.market import Market
 from market.storage.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
 from market.storage.on_demand import ASKED, BillingRound, is_asked, keep_rounds, read_rounds
-from market.storage.own_prices import require_own_prices
 from network.client import ClientError, Refused
 from wattloom.errors import WattloomError
 from wattloom.health import Part, reason_of

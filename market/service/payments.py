@@ -5,9 +5,9 @@ from datetime import date
 
 from market.billing.bank.collection import find_accounts
 from market.office.bank.service import catch_up, parties_of
+from market.office.issuing_limit import LOW_CREDIT, WARNING_SHARE, LowCredit
 from market.service.market import Market
 from market.storage.heartbeat import file_of, write_note
-from market.storage.issuing_limit import LOW_CREDIT, WARNING_SHARE, LowCredit
 
 
 async def count_payments(market: Market) -> None:

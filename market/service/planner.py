@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary
 import numpy as np
 from msgspec.structs import replace
 
-from market.agents import batch
+from market.agents import main_loop
 from market.agents.agent import Agent
 from market.agents.appliance_starts import read_runs
 from market.agents.grid.envelopes import Envelopes
@@ -150,7 +150,7 @@ class Planner:
             if not requests:
                 return
             due = sorted(requests, key=lambda agent: _urgency(agent, requests[agent]))
-            exchange, faults = await batch.read_exchange(due, start_s)
+            exchange, faults = await main_loop.read_exchange(due, start_s)
             for first in range(0, len(due), HOMES_PER_JOB):
                 some = {agent: requests[agent] for agent in due[first : first + HOMES_PER_JOB]}
                 own = exchange.of(list(range(first, first + len(some))))
@@ -233,11 +233,11 @@ class Planner:
         """Store the finished slots, forecast, and set interim targets; return the jobs for the new plans."""
         agents = list(requests)
         promises = [request.promises for request in requests.values()]
-        batch.close_slots(agents, start_s)
+        main_loop.close_slots(agents, start_s)
         try:
-            slot = batch.planning_inputs(agents, start_s, exchange, faults, promises)
+            slot = main_loop.planning_inputs(agents, start_s, exchange, faults, promises)
         except WattloomError as error:  # such as a tariff that has ended
-            batch.save_failure(agents, start_s, promises, error)
+            main_loop.save_failure(agents, start_s, promises, error)
             jobs = []
         else:
             jobs = [job for inputs in batches_of(slot) for job in prepare_jobs(inputs)]
@@ -286,7 +286,7 @@ class Planner:
 
     def _unchanged(self, requests: _Requests, agents: Sequence[Agent]) -> set[Agent]:
         """Return the agents whose requests still hold, also against changes since the last tick."""
-        batch.reload_households(agents)
+        main_loop.reload_households(agents)
         read_runs(agents, self._read_s)
         return {
             agent for agent in agents if agent.devices is not None and self._holds(agent, requests[agent])
@@ -295,7 +295,7 @@ class Planner:
     def _save(self, job: PlanJob, requests: _Requests, plans: Sequence[Plan]) -> None:
         unchanged = self._unchanged(requests, job.slot.agents)
         completed = complete_plans(job.slot, plans)
-        batch.save_plans({agent: plan for agent, plan in completed.items() if agent in unchanged})
+        main_loop.save_plans({agent: plan for agent, plan in completed.items() if agent in unchanged})
         self._has_saved_since |= bool(unchanged)
         for agent in unchanged:
             requests[agent].since_s = None
@@ -307,9 +307,9 @@ async def _read_grid(agents: Sequence[Agent], start_s: int) -> tuple[Envelopes, 
     """Return the homes' envelopes and promises. While the ledger is away, the known ones apply."""
     ledger = agents[0].ledger
     homes = [agent.household for agent in agents]
-    starts = batch.slots_ahead(agents, start_s)
+    starts = main_loop.slots_ahead(agents, start_s)
     with suppress(WattloomError, TimeoutError):
-        async with asyncio.timeout(batch.LEDGER_WITHIN_S):
+        async with asyncio.timeout(main_loop.LEDGER_WITHIN_S):
             envelopes = await envelopes_over(ledger, homes, starts, ask=True)
             return envelopes, await read_promises(agents, start_s)
     envelopes = await envelopes_over(ledger, homes, starts, ask=False)

@@ -14,7 +14,7 @@ from market.agents.agent import Agent
 from market.agents.forecast.sharing_prices import SharingBasis, SharingEstimate
 from market.agents.private.desk import PRIVATE, AskedOrder, PrivateTradeStore
 from market.agents.private.facts import TradingFacts
-from market.agents.private.held import plan_again
+from market.agents.private.held_trades import plan_again
 from market.agents.private.purses import TradingHome
 from market.agents.private.sale_outlook import SaleOutlook, read_outlook
 from market.agents.private.trader import STEP_S, PrivateTrader, Turns

@@ -45,12 +45,12 @@ from identity.parsing import describe, parse
 from identity.tls import renew_tls_authority
 from market.endpoint import Endpoint
 from market.households.household import Household
+from market.office.documents.bill_proofs import read_lineage
+from market.readings.meter_enrolment import MarketIdentityFolder, has_identity_service
 from market.service.market import submit_once
 from market.storage.folder import KEY_DAYS, MEMBER_KEYS, PAIRING, Town
 from market.storage.heartbeat import file_of
 from market.storage.key_faults import key_fault
-from market.storage.meter_enrolment import MarketIdentityFolder, has_identity_service
-from market.storage.proofs import read_lineage
 from market.storage.records import Records
 from network.client import AsyncClient, Refused
 from wattloom import DAY_S

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from market.meter_files.reader_process import ReaderAway
+from market.readings.inbox import take_again
 from market.service.duties.completed_days import bill_completed_days
 from market.service.duties.gate_orders import ORDERING, keep_ordering, order_before
 from market.service.duties.grid_limits import check_limits
@@ -21,7 +22,8 @@ from market.service.duties.slots import live_slot
 from market.service.duties.spot_prices import PricesAwaited, await_prices, set_prices
 from market.service.market import Market
 from market.service.payments import count_payments
-from market.storage.agenda import WAITS, Duty, DutyResult, Event, NoteKind, agenda, events_of
+from market.service.schedule import agenda, events_of
+from market.storage.agenda import WAITS, Duty, DutyResult, Event, NoteKind
 from market.storage.clock import LiveClock
 from market.storage.early_session import (
     EarlySession,
@@ -31,7 +33,6 @@ from market.storage.early_session import (
 )
 from market.storage.ledger import extend_certificate
 from market.storage.outages import note_outage
-from market.storage.readings.inbox import take_again
 from market.transactive.sessions import SessionCoordinator
 from network.client import Refused
 from wattloom.errors import WattloomError

@@ -17,7 +17,7 @@ from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
 from market.service.backbone import keep_backbone, keep_publishing
 from market.service.health.checks import Health
-from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
+from market.service.health.software_version import DECLARE_EVERY_S, DECLARING, declare_release
 from market.service.hold_node import keep_hold_node
 from market.service.hosting import Hosting, Houses
 from market.service.live_balance import open_transformer

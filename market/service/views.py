@@ -6,10 +6,10 @@ from contextlib import asynccontextmanager, closing, suppress
 from typing import TYPE_CHECKING, Final
 
 from market.billing.bills.archive import WithArchive
+from market.office.documents.bill_proofs import keep_lineage
 from market.read_model.database import ViewDatabase
 from market.storage.folder import Town
 from market.storage.ledger import earlier_ledger
-from market.storage.proofs import keep_lineage
 from market.translation import later
 from wattloom.databases import DatabaseUnusable
 from wattloom.health import CheckDefinition, Part, State

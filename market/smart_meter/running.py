@@ -28,7 +28,7 @@ from market.smart_meter import vouching
 from market.smart_meter.errors import AlreadyReceipted, MeterError, NoKeyLeft
 from market.smart_meter.meter import Meter
 from market.smart_meter.outbox import QueuedTree
-from market.smart_meter.reports import REPORTED_EPOCHS, MeterReport, ReceiptRequest
+from market.smart_meter.receipt_messages import REPORTED_EPOCHS, MeterReport, ReceiptRequest
 from network.client import Client, Refused
 from wattloom import DAY_S
 from wattloom.logs import log

@@ -27,12 +27,12 @@ from market import inventory
 from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
 from market.households.household import Household
-from market.storage import periods
+from market.storage import meter_periods
 from market.storage.membership import Membership
+from market.storage.meter_periods import HomesEdit, NameTaken, PeriodChange
 from market.storage.modes import mode_of
-from market.storage.periods import HomesEdit, NameTaken, PeriodChange
 from market.storage.records import Records
-from market.storage.records.changes import Transaction
+from market.storage.records.transaction import Transaction
 from market.storage.refusals import ChangeRefused, RefusalReason
 from market.storage.settings import MailSettings, SettingsError, parse_settings, read_settings
 from market.storage.settings_migration import migrate_settings
@@ -474,32 +474,34 @@ class Town:
             change = self._checked(transaction.households(), plan, today, allows_late)
             transaction.put_households(change.homes, customers)
             log(transaction, change)
-            periods.reassign(transaction, change.before, change.days, self.settings.calendar)
-            periods.delete_before_residents(transaction, change, self.settings.calendar)
+            meter_periods.reassign(transaction, change.before, change.days, self.settings.calendar)
+            meter_periods.delete_before_residents(transaction, change, self.settings.calendar)
         return change
 
     def _checked(
         self, known: Mapping[str, Household], plan: HomesEdit, today: date, allows_late: bool
     ) -> PeriodChange:
-        homes = periods.with_meters_as_stored(known, plan(known))
+        homes = meter_periods.with_meters_as_stored(known, plan(known))
         calendar = self.settings.calendar
         opened = min(self.tariffs.first_days(), default=today)
         earliest = self.earliest_day(today)
         if allows_late:
             earliest = min(earliest, self.first_invoiced_day())
         changed = {each.home for each in homes}
-        periods.require_own_meters(periods.with_same_meters(known, homes), calendar, changed=changed)
+        meter_periods.require_own_meters(
+            meter_periods.with_same_meters(known, homes), calendar, changed=changed
+        )
         for household in homes:
             if household.home in known:
                 if not allows_late:
-                    periods.require_correctable(
+                    meter_periods.require_correctable(
                         known[household.home], household, calendar, opened=opened, earliest=earliest
                     )
             elif not self.is_ledger_name(household.home):
                 raise ChangeRefused(RefusalReason.NO_NAME, home=repr(household.home[:70]))
             elif not self.is_free_name(household.home):
                 raise NameTaken(home=household.home)
-        days = periods.changed_days(known, homes, calendar, today=today, earliest=earliest)
+        days = meter_periods.changed_days(known, homes, calendar, today=today, earliest=earliest)
         return PeriodChange(known, homes, days)
 
     def is_ledger_name(self, name: str) -> bool:
@@ -559,10 +561,10 @@ class Town:
 
         def plan(known: Mapping[str, Household]) -> list[Household]:
             nonlocal meter
-            home = periods.with_days(periods.named(known, name), until=until or known[name].until)
-            [renamed] = periods.with_meters_as_stored(known, [replace(home, meter=meter or home.meter)])
+            home = meter_periods.with_days(meter_periods.named(known, name), until=until or known[name].until)
+            [renamed] = meter_periods.with_meters_as_stored(known, [replace(home, meter=meter or home.meter)])
             meter = meter and renamed.meter
-            periods.require_own_meters({**known, name: renamed}.values(), self.settings.calendar)
+            meter_periods.require_own_meters({**known, name: renamed}.values(), self.settings.calendar)
             return [home]
 
         [home] = self.change_periods(records, plan, today=today).homes

@@ -17,7 +17,7 @@ from typing import ClassVar, Final, Protocol
 from msgspec.structs import replace
 
 from market.billing.invoicing.months import months_later
-from market.storage import periods
+from market.storage import meter_periods
 from market.storage.countries import ON_DEMAND_TARIFF
 from market.storage.on_demand import read_rounds
 from market.storage.records import Records
@@ -131,7 +131,7 @@ class BillingMode(ABC):
 
     def earliest_day(self, town: MarketFolder, today: date) -> date:
         """Return the first day whose bills a change of homes or meters can still correct."""
-        return periods.earliest_day(today)
+        return meter_periods.earliest_day(today)
 
     def waiting_days(self, town: MarketFolder, records: Records, today: date) -> list[date]:
         """Return the days that would be billed if the treasurer asked for bills now, in order."""

@@ -18,7 +18,7 @@ from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
 from market.meter_files.columns import Label, Unit
 from market.meter_files.curves.recording import Answers
 from market.meter_files.tables.moments import DateOrder
-from market.smart_meter.addresses import Address, ServiceAddress
+from market.smart_meter.server_addresses import Address, ServiceAddress
 from market.storage.portal_settings import LegalSettings, SignOnSettings, StaffSettings
 from market.storage.settings_migration import RETIRED
 from market.storage.settings_template import SettingsTemplate

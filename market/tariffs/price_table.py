@@ -11,7 +11,7 @@ import numpy as np
 
 from market.local_time import Ints, local_time, time_zone
 from market.meter_files.columns import Label
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.moments import Moment, NotAMoment, is_day_number, is_moment, is_unix_time
 from market.meter_files.tables.numbers import GAPS, NotANumber, Notation, shown_mark
 from market.meter_files.tables.table import HEADER_WITHIN_LINES, DataError, Line, NoReadings

@@ -23,7 +23,7 @@ def opening_days_under_any_rules():
         return await with_allowed_wait(client, replace(period, **later))
 
     with (
-        patch("market.storage.ledger_rules.MIN_RULES", 1),
+        patch("market.service.ledger_rules.MIN_RULES", 1),
         patch.object(opening, "with_allowed_wait", without_later_fields),
     ):
         yield

@@ -14,8 +14,8 @@ from market.commands import readings
 from market.commands import tariff as tariffs
 from market.commands.market import main as market
 from market.households.household import Household
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.inbox import import_inbox
+from market.readings.day_readings import readings_of
+from market.readings.inbox import import_inbox
 from tests.market.billing.samples import write_tariff
 from tests.market.meter_files.standards.samples import END, day, feed, nem12, series, stream, usage_point
 from tests.market.service.town import (

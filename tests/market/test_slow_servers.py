@@ -17,7 +17,7 @@ from market.devices.home_assistant.api import HomeAssistant
 from market.devices.settings import EvccSettings
 from market.grid.openadr.server import VtnClient
 from market.home_app.utility import PortalClient
-from market.storage import mail
+from market.office import mail
 from market.storage.settings import MailSettings
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import Spot

@@ -13,12 +13,12 @@ from identity.certificates import BACKDATE_S, Authority
 from identity.digests import succession_statement
 from market.billing.bills.key import WAIT_S
 from market.billing.bills.proof import check_proof
+from market.office.documents.bill_proofs import prove_bills
 from market.service.duties.opening import prepare
 from market.service.market import Market
 from market.simulation.replay.network import JumpingClock
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
-from market.storage.proofs import prove_bills
 from network.client import Refused
 from network.consortium import processes
 from network.consortium.checks import with_free_ports

@@ -20,11 +20,11 @@ from market.home_app.folder import HomeFolder
 from market.households.readings import Source
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
+from market.users.user_accounts import Accounts
 from tests.market.service.town import opened, start_s
 from tests.releases.shell import HERE, ask, attempt, run, serving
 

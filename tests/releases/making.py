@@ -13,9 +13,9 @@ from pathlib import Path
 
 from chaincode.genesis import GenesisAccount
 from identity.credentials import load_pem
-from market.portal.people.accounts import Accounts, Role
 from market.simulation.replay import town as replayed_town
 from market.simulation.replay.run import replay
+from market.users.user_accounts import Accounts, Role
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.spec import NetworkSpec, Parameters

@@ -7,17 +7,17 @@ from datetime import date, datetime, timedelta
 from pathlib import Path
 
 from identity.certificates import Authority
+from market.corrections.decisions.late_invoicing import choose, decision_on, matching, preview_of
 from market.households.household import Household
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.customers.lookup import customers_of
-from market.office.invoice_runs.late_invoicing import choose, decision_on, matching, preview_of
 from market.office.invoice_runs.months import InvoiceRunContext
-from market.office.invoice_runs.plan import price_late_corrections
 from market.office.invoice_runs.run import write_run
+from market.office.invoice_runs.run_plan import price_late_corrections
+from market.readings.file_import import take_file
 from market.storage.agenda import DONE, Duty, Event
 from market.storage.folder import SETTINGS, Town
 from market.storage.membership import membership
-from market.storage.readings.file_import import take_file
 from market.storage.settings_template import GATEWAY_CA
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo

@@ -10,11 +10,11 @@ from chaincode.api.records import encode
 from chaincode.genesis import GenesisAccount
 from identity.certificates import Authority
 from market.households.household import Household
-from market.portal.people.accounts import Accounts, Role
-from market.portal.people.permissions import Permission
+from market.office.documents.bill_proofs import prove_bills
 from market.service.views import keeping_views
 from market.storage.folder import Town
-from market.storage.proofs import prove_bills
+from market.users.permissions import Permission
+from market.users.user_accounts import Accounts, Role
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
 from tests.conformance import ledgers

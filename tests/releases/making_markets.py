@@ -18,17 +18,17 @@ from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.archive_records import ArchivePhase
 from identity.backups.recovery_code import RecoveryCode
-from market.backup import archive, taking
+from market.backup import taking, tar_file
 from market.devices.settings import DevicesSettings
 from market.home_app.checks.results import Outcome
 from market.home_app.settings import PageSettings
 from market.home_app.store import FAST_CLOCK
 from market.households.household import HomeBattery
+from market.office.documents.bill_proofs import prove_bills
 from market.service.duties.archive import archive_days
 from market.service.views import keeping_views
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
-from market.storage.proofs import prove_bills
 from tests.market.home_app.alone.price_source import running_price_source
 from tests.market.home_app.harness import AgentProgram, fast_town, install_simulated_link
 from tests.market.service.duties.support import wait_for
@@ -68,7 +68,7 @@ def on_another_machine():
     """Keep this machine's name and folders out of the backups that are made in the context."""
     elsewhere = {"host": "old-server", "folder": "/srv/wattloom/town"}
     return patch.object(
-        taking, "MarketDescription", lambda **facts: archive.MarketDescription(**facts | elsewhere)
+        taking, "MarketDescription", lambda **facts: tar_file.MarketDescription(**facts | elsewhere)
     )
 
 

@@ -16,12 +16,12 @@ from market.households.household import Household
 from market.office.customers.home_table import read_home_table
 from market.office.homes.importing import import_homes
 from market.office.invoice_runs.run import write_run
+from market.readings.file_import import take_file
 from market.service.hold_node import keep_hold_node
 from market.service.views import keeping_views
 from market.simulation.replay.holds import give_money
 from market.storage.folder import Town
 from market.storage.own_servers import prepare_hold_node
-from market.storage.readings.file_import import take_file
 from tests.market.office.homes.importing import UTILITY
 from tests.market.office.invoice_runs.support import office_of
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_registers

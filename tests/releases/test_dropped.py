@@ -16,9 +16,9 @@ from identity.credentials import load_roots
 from identity.tls import TlsFolder
 from market.billing.bills.proof import BillProof, check_proof
 from market.endpoint import Endpoint
+from market.office.documents.bill_proofs import prove_bills
 from market.service.duties.archive import copy_again
 from market.storage.folder import Town
-from market.storage.proofs import prove_bills
 from network import failpoints
 from network.application import backfill
 from network.block_records import read_record

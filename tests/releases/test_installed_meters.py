@@ -14,7 +14,7 @@ from chaincode.api.versions import NEWEST_RULES
 from chaincode.existence.records import EpochRef, MeterRef, Tally
 from market.service.health.moment import CheckMoment
 from market.service.health.receipt_checks import check_receipts
-from market.smart_meter.reports import Readiness, ReceiptState
+from market.smart_meter.receipt_messages import Readiness, ReceiptState
 from market.smart_meter.vouching import newest_epoch
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of

@@ -25,10 +25,10 @@ from chaincode.metering.records import PeriodRef
 from identity.backups.recovery_code import RecoveryCode
 from identity.certificates import BACKDATE_S, Authority
 from market.households.readings import Reading, Source
-from market.portal.people.accounts import Accounts
 from market.service.duties.opening import AHEAD
 from market.storage.agenda import Duty
 from market.storage.folder import Town
+from market.users.user_accounts import Accounts
 from network.client import Client
 from network.solo.start import create_ledger
 from tests.market.home_app.harness import ROOT, pairing_code

@@ -10,7 +10,7 @@ from datetime import timedelta
 import pytest
 
 from market.billing.invoicing.documents import read_issued
-from market.office.invoice_runs.late_invoicing import mark_again
+from market.corrections.decisions.late_invoicing import mark_again
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
 from tests.market.office.invoice_runs.late_clerk import Clerk

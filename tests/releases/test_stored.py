@@ -156,7 +156,7 @@ def test_services_on_postgresql_are_migrated_and_keep_a_copy(opened, postgres):
     [
         ("town", "town/records.db", "market.storage.records"),
         ("town", "town/views.db", "market.read_model.database"),
-        ("town", "town/accounts.db", "market.portal.database"),
+        ("town", "town/accounts.db", "market.users.database"),
         ("valley", "node/hold.db", "market.holds.database"),
         ("valley", "service/identity.db", "identity.service.database"),
     ],

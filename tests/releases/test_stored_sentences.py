@@ -9,10 +9,10 @@ from alembic import command
 from sqlalchemy import text
 
 from market.billing.invoicing.off_ledger_days import OUTSIDE
+from market.office.issuing_limit import OWN_PROPOSAL
 from market.storage import records as package
 from market.storage.agenda import Duty, Event, NoteKind
 from market.storage.countries import EXAMPLE_SOURCE
-from market.storage.issuing_limit import OWN_PROPOSAL
 from market.storage.records import Records
 from wattloom.databases import Database
 

@@ -11,7 +11,7 @@ import lmdb
 import pytest
 
 from identity.service.folder import ServiceFolder
-from market.holds.access import LedgerAccess, read_access
+from market.holds.connection_settings import LedgerAccess, read_access
 from market.holds.folder import HoldFolder
 from market.smart_meter.vouching import WitnessMeter
 from tests.releases.shell import RELEASES, attempt, run, unpack

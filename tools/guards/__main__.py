@@ -28,11 +28,15 @@ DEFAULT_PATHS = (
     "market/billing/bank",
     "market/billing/bills",
     "market/billing/invoicing",
+    "market/corrections/amounts",
     "market/devices/guard.py",
 )
 
-OWN_TESTS = {"market/devices/guard.py": "tests/market/devices/test_guard.py"}
-"""Files that are not checked against the whole folder in `tests` that mirrors their own."""
+OWN_TESTS = {
+    "market/corrections/amounts": "tests/market/billing/invoicing",
+    "market/devices/guard.py": "tests/market/devices/test_guard.py",
+}
+"""Files and folders that are not checked against the whole folder in `tests` that mirrors their own."""
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -76,6 +80,12 @@ def changed_files(commit: str) -> set[str]:
     return {file for command in commands for file in subprocess.check_output(command, text=True).splitlines()}
 
 
+def tests_of(file: str) -> str:
+    """Return the tests that must notice when a guard of a source file is removed."""
+    folder = Path(file).parent.as_posix()
+    return OWN_TESTS.get(file) or OWN_TESTS.get(folder) or Path("tests", folder).as_posix()
+
+
 def load_exceptions(files: Sequence[str]) -> set[str]:
     """Return the keys of the guards in some files that no input can need."""
     tables = tomllib.loads(EXCEPTIONS.read_text("utf-8")) if EXCEPTIONS.exists() else {}
@@ -112,8 +122,7 @@ def main() -> int:
     switches = Switches()
     guards_by_tests = defaultdict(list)
     for guard in install(arguments.files, switches):
-        mirror = Path("tests", guard.file).parent.as_posix()
-        guards_by_tests[arguments.tests or OWN_TESTS.get(guard.file, mirror)].append(guard)
+        guards_by_tests[arguments.tests or tests_of(guard.file)].append(guard)
     if not guards_by_tests:
         print("These files have no guards.")
         return 0

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from market.agents.control.balance import FEWEST_HOMES, UsualSlot
+from market.agents.control.live_balance import FEWEST_HOMES, UsualSlot
 from market.agents.forecast.community import FEWEST_DAYS, USUAL_PEAK_QUANTILE, past_days
 from market.agents.forecast.forecasts import by_clock
 from market.local_time import Ints, SlotCalendar

@@ -6,7 +6,7 @@ take later, and a heat pump keeps to its plan. Power is in W, and positive where
 
 from typing import NamedTuple
 
-from market.agents.control.balance import Room
+from market.agents.control.live_balance import Room
 from market.agents.control.targets import PowerBounds
 
 

@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from market.agents.control.alone_battery import AloneBattery
-from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.battery_batch import BELOW_EXPORT_LIMIT_W
 from market.agents.control.below_peak import below_peak
 from market.agents.control.levels import Levels
 from market.agents.control.limiting import Reach, Steered
+from market.agents.control.live_balance import BalanceReport, Signal
 from market.agents.control.slot_energy import SlotEnergy
 from market.agents.control.steadying import aimed, catch_up_w, may_aim, renew_aim, steadied, steers_battery
 from market.agents.control.switching import ModeChoice, car_can_w, car_goes_on_w, for_rest_of_slot

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from market.agents.control.balance import Signal
+from market.agents.control.live_balance import Signal
 from market.agents.control.slot_energy import SlotAim, SlotEnergy
 from market.agents.control.targets import SlotTargets
 from market.agents.ports import Telemetry

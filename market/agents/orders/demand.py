@@ -7,7 +7,6 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import planning_inputs
 from market.agents.control.levels import HorizonPrices
 from market.agents.control.steadying import steers_battery
 from market.agents.control.targets import SlotTargets
@@ -16,6 +15,7 @@ from market.agents.forecast.meter_only import FEWEST_SCENARIOS, if_enough
 from market.agents.forecast.next_slot import measured_wh, need_scenarios_kwh
 from market.agents.forecast.outlook import forecast_homes, refresh_forecasts, rows_by_profile
 from market.agents.ledger import Exchange
+from market.agents.main_loop import planning_inputs
 from market.agents.orders.calls import called_battery_kwh, within_promise_kwh
 from market.agents.plan.appliances import expected_kwh
 from market.agents.plan.plan_task import interim_targets

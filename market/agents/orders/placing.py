@@ -14,10 +14,10 @@ from chaincode.metering.prices import prices_of
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.registry.records import Client, PageOfAgents
 from market.agents.agent import Agent
-from market.agents.batch import slots_ahead
 from market.agents.forecast.community import find_record
 from market.agents.forecast.outlook import TOGETHER
 from market.agents.ledger import OwnLedger, exchange_over
+from market.agents.main_loop import slots_ahead
 from market.agents.market_kind import kind_of
 from market.agents.orders.demand import OrderSlot, orders_by_readings, past_meters_wh, wanted_meters_wh
 from market.agents.orders.ladder import Bidders, orders_of

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from chaincode.auction.records import Exposure
 from market.agents.agent import Agent
-from market.agents.batch import slots_ahead
 from market.agents.forecast.sharing_prices import SharingEstimate
+from market.agents.main_loop import slots_ahead
 from market.agents.private.surplus import coming_exposures, expected_net_wh, surplus_after
 from market.agents.private.trade import QUARTER_S, StoredOffer, StoredTrade, promised_wh
 from market.endpoint import LedgerClient

@@ -23,11 +23,11 @@ from chaincode.escrow.errors import NotDelivered
 from chaincode.escrow.records import Commitment
 from chaincode.escrow.statements import commitment_id, purpose_of
 from market.agents.private.desk import PrivateTradeStore
-from market.agents.private.letters import Post, is_unconfirmed, word_of
 from market.agents.private.listing import advance_offer, wanted_wh
 from market.agents.private.purses import AgentPurses, TradingHome, Waits, made_at_ns, open_wallets, sums_of
 from market.agents.private.standing import ReadOutlook, StandingSeller
 from market.agents.private.trade import Obstacle, StoredOffer, StoredTrade
+from market.agents.private.trade_messages import Post, is_unconfirmed, word_of
 from market.holds.errors import NodeRefused, NodeSilent, PaymentRefused
 from market.holds.home import Payment
 from market.holds.payee import SETTLE_S, check_payment

@@ -8,9 +8,15 @@ import stdnum.iban
 
 from market.billing.bank.checks import FieldFault
 from market.billing.bank.journal import Journal, read_journal
-from market.billing.bank.orders import Order, read_orders
 from market.billing.bank.pain import Instruction
-from market.billing.bank.reasons import ENDS_ACCOUNT, ENDS_MANDATE, NEW_ACCOUNT, NEW_MANDATE, reason_in_words
+from market.billing.bank.payment_orders import Order, read_orders
+from market.billing.bank.return_reasons import (
+    ENDS_ACCOUNT,
+    ENDS_MANDATE,
+    NEW_ACCOUNT,
+    NEW_MANDATE,
+    reason_in_words,
+)
 from market.billing.index import IN_LIST, Index, ask_index
 from wattloom.messages import Message
 

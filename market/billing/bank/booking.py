@@ -21,7 +21,7 @@ from market.billing.bank.journal import (
     Summary,
 )
 from market.billing.bank.matching import Matcher, share_out
-from market.billing.bank.orders import Order
+from market.billing.bank.payment_orders import Order
 from market.billing.bills.key import BillingError
 
 

@@ -21,10 +21,10 @@ from market.billing.bank.duplicates import shown_twice
 from market.billing.bank.items import Receivables
 from market.billing.bank.journal import Decision, Journal, Movement, MovementSource
 from market.billing.bank.write_offs import changes_in
-from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, PrintedNumbers
 from market.billing.invoicing.trade_figures import BookedTrades, TradedEnergy
 from market.billing.vat import TREATMENTS
+from market.corrections.amounts.differences import changes_of
 from market.tariffs.invoice_lines import to_cents
 from market.units import money_figure
 from wattloom.messages import Message, Text

@@ -10,7 +10,7 @@ import stdnum.eu.at_02
 import stdnum.iban
 
 from market.billing.bank import swiss
-from market.billing.bank.addresses import country_of_address, is_country, split_address
+from market.billing.bank.postal_addresses import country_of_address, is_country, split_address
 from market.billing.bank.rules import EEA, MANDATE_YEARS, SEPA, sepa_text
 from market.billing.customers import Customer, Mandate, Utility, is_qr_iban
 from wattloom.messages import Message

@@ -10,7 +10,7 @@ import msgspec
 
 from chaincode.api.records import split_party
 from market.billing.bank.journal import Decision, Movement, MovementSource, Received, WriteOff
-from market.billing.bank.orders import Order
+from market.billing.bank.payment_orders import Order
 from market.billing.invoicing.issued import DocumentKind, PartnerMonth, PrintedNumbers
 
 

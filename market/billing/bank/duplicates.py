@@ -3,7 +3,7 @@
 Within one kind of document, a movement's id is derived from its content, the bank's reference, and the number
 of equal movements before it in its statement. Two equal payments therefore get different ids. Banks need not
 use the same reference in another kind of document, so a movement is paired with at most one twin in each
-other kind. `reports` pairs camt.052 with camt.053.
+other kind. `account_reports` pairs camt.052 with camt.053.
 
 A second download may have other references and wording, and therefore other ids. `Overlap` finds those
 repeats.
@@ -17,10 +17,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from market.billing.bank.account_reports import contradict, same_payments
 from market.billing.bank.camt import BankStatement
 from market.billing.bank.journal import Decision, Doubt, Journal, Movement, MovementSource
-from market.billing.bank.orders import Order
-from market.billing.bank.reports import contradict, same_payments
+from market.billing.bank.payment_orders import Order
 
 NEAR_DAYS: Final = 3
 """Largest difference between the dates of one payment in the two kinds of document, days."""

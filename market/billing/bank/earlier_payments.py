@@ -6,7 +6,7 @@ from datetime import date
 from msgspec import UNSET, UnsetType
 
 from market.billing.bank.items import Claim, Receivables
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.sepa import can_collect
 from market.billing.invoicing.invoice_balance import OrderedPayout, PendingDebit, Remainder
 

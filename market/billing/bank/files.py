@@ -18,12 +18,12 @@ from chaincode.api.records import encode
 from identity import files
 from market.billing.bank import posting
 from market.billing.bank.collection import Collection, take_out
+from market.billing.bank.next_files import Checker, make_plan, read_invoices, unbanked
 from market.billing.bank.open_books import open_books
 from market.billing.bank.pain import Instruction, draw_file
 from market.billing.bank.payout_limit import PayoutLimit, store_bank_file
-from market.billing.bank.planning import Checker, make_plan, read_invoices, unbanked
 from market.billing.bank.reserves import reserve_for_books
-from market.billing.bank.waiting import read_waiting, write_waiting
+from market.billing.bank.waiting_payments import read_waiting, write_waiting
 from market.billing.customers import Customers, MarketCustomers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import (

@@ -11,12 +11,12 @@ from market.billing.bank.arrears import STATEMENT_DAYS, is_unanswered
 from market.billing.bank.booking import claims_of
 from market.billing.bank.collection import take_out
 from market.billing.bank.items import Claim, Receivables, State
-from market.billing.bank.orders import end_to_end_id
+from market.billing.bank.next_files import Checker, read_invoices
+from market.billing.bank.payment_orders import end_to_end_id
 from market.billing.bank.payout_limit import PayoutLimit, refuse_held, store_bank_file
-from market.billing.bank.planning import Checker, read_invoices
-from market.billing.bank.reasons import NEW_ACCOUNT, NEW_MANDATE, PASSING, reason_in_words
+from market.billing.bank.return_reasons import NEW_ACCOUNT, NEW_MANDATE, PASSING, reason_in_words
 from market.billing.bank.sepa import can_collect, can_pay_out
-from market.billing.bank.waiting import read_waiting, waiting_numbers
+from market.billing.bank.waiting_payments import read_waiting, waiting_numbers
 from market.billing.bills.key import SAME_FORM, BillingError, InvoicesRefused
 from market.billing.customers import Customers
 from market.billing.invoicing.numbering import BANK, last_banked

@@ -13,14 +13,14 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from market.billing.bank import planning
+from market.billing.bank import next_files
 from market.billing.bank.account import EntryKind, balance_of, statement_of_account
 from market.billing.bank.account_terms import AccountTerms
 from market.billing.bank.earlier_payments import ordered_payout_of, pending_debit_of, remainder_of
 from market.billing.bank.items import Claim, InvoiceHead, Receivables
 from market.billing.bank.open_books import open_books
-from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction
+from market.billing.bank.payment_orders import Order
 from market.billing.bank.set_off import fixed_set_offs
 from market.billing.customers import Customers
 from market.billing.invoicing.invoice_balance import InvoiceBalance
@@ -48,19 +48,21 @@ def with_balances(
         return []
     today = new[0].issued_on
     homes = {each.home for each in new}
-    checker = planning.Checker(folder, customers, today)
+    checker = next_files.Checker(folder, customers, today)
     heads = msgspec.convert(new, list[InvoiceHead], from_attributes=True)
     read = partial(Receivables, folder, new[0].home) if len(homes) == 1 else partial(open_books, folder)
     books = read(new=heads, terms=terms)
-    if banks_earlier_first and (earlier := planning.unbanked(folder, terms)):
-        ready = planning.make_plan(folder, earlier, checker, planning.books_for(folder, earlier, terms)).ready
+    if banks_earlier_first and (earlier := next_files.unbanked(folder, terms)):
+        ready = next_files.make_plan(
+            folder, earlier, checker, next_files.books_for(folder, earlier, terms)
+        ).ready
         books.assume(_order_of(each, today) for each in ready)
     fixed = {}
     if any(head.corrects or head.settles for head in heads):  # other documents come last in every set-off
         before = read(terms=terms)
         before.assume(books.orders.values())
         fixed = _fix_set_offs(before, books, heads)
-    held = {each.invoice.number for each in planning.make_plan(folder, new, checker, books).held}
+    held = {each.invoice.number for each in next_files.make_plan(folder, new, checker, books).held}
     by_account = defaultdict[str, list[IssuedInvoice]](list)
     for invoice in new:
         by_account[books.accounts[invoice.number]].append(invoice)

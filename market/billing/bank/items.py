@@ -18,10 +18,10 @@ from market.billing.bank.claims import OpenItem as OpenItem
 from market.billing.bank.claims import State as State
 from market.billing.bank.journal import Decision, Journal, Movement, Received, read_journal
 from market.billing.bank.order_lookup import orders_since
-from market.billing.bank.orders import Order, read_orders
+from market.billing.bank.payment_orders import Order, read_orders
 from market.billing.bank.set_off import set_off
 from market.billing.bank.successors import note_successors
-from market.billing.bank.waiting import read_waiting
+from market.billing.bank.waiting_payments import read_waiting
 from market.billing.bills.key import damaged_invoice
 from market.billing.index import IN_LIST, Index, ask_index
 from market.billing.invoicing.home_documents import numbers_of

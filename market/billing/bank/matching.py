@@ -16,7 +16,7 @@ import stdnum.iban
 
 from market.billing.bank.items import Claim, Receivables
 from market.billing.bank.journal import Decision, Doubt, Movement
-from market.billing.bank.orders import Order
+from market.billing.bank.payment_orders import Order
 from market.billing.bank.swiss import referenced_numbers
 from market.billing.invoicing.ranges import PRINTED, printed_in
 

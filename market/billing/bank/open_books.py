@@ -17,7 +17,7 @@ from market.billing.bank.account import unbacked_cents
 from market.billing.bank.account_terms import AccountTerms, read_terms
 from market.billing.bank.items import Claim, Contents, InvoiceHead, Receivables, Settled, read_head
 from market.billing.bank.posting import COUNTED, Debt, debts_of, read_tallies
-from market.billing.bank.waiting import read_waiting
+from market.billing.bank.waiting_payments import read_waiting
 from market.billing.index import IN_LIST, Index, ask_index, stamp_of
 from market.billing.invoicing.numbering import INVOICES_FOLDER, last_banked, read_gap
 

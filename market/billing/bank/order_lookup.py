@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from market.billing.bank.orders import Order, read_orders
+from market.billing.bank.payment_orders import Order, read_orders
 from market.billing.index import IN_LIST, Index, ask_index
 
 

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 import stdnum.iban
 
 from market.billing.bank import checks, rules, swiss
-from market.billing.bank.addresses import country_of_address
 from market.billing.bank.checks import FieldFault
+from market.billing.bank.postal_addresses import country_of_address
 from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.customers import Customer, Language, Utility
 from market.billing.invoicing.issued import IssuedInvoice

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 from identity import files
 from market import inventory
 from market.billing.bank.checks import FieldFault
-from market.billing.bank.orders import Order, parse_orders, read_file
 from market.billing.bank.pain import Instruction
+from market.billing.bank.payment_orders import Order, parse_orders, read_file
 from market.billing.bills.key import BillingError, damaged_file
 from market.billing.invoicing.numbering import BANK, remove_bank_file
 from wattloom.formats import read_stated

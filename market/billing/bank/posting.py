@@ -30,7 +30,7 @@ from market.billing.bank.items import Claim, Receivables, State, read_head
 from market.billing.bank.journal import JournalStep, Received, append
 from market.billing.bank.reserves import reserve_for_books
 from market.billing.bank.revenue import MarketParties, Posting, remove_revenue
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.waiting_payments import waiting_numbers
 from market.billing.invoicing.numbering import BANK, ISSUED, last_banked, state_format
 from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents

@@ -17,13 +17,13 @@ from market.billing.bank import rules
 from market.billing.bank.files import update_owed
 from market.billing.bank.handing_in import was_handed_in
 from market.billing.bank.items import Receivables
+from market.billing.bank.next_files import Checker, HeldPayment, read_invoices
 from market.billing.bank.open_books import open_books
 from market.billing.bank.order_lookup import orders_since
-from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction, draw_file, last_collections
+from market.billing.bank.payment_orders import Order
 from market.billing.bank.payout_limit import NEEDS_APPROVAL, PayoutLimit, store_bank_file
-from market.billing.bank.planning import Checker, HeldPayment, read_invoices
-from market.billing.bank.waiting import read_waiting, write_waiting
+from market.billing.bank.waiting_payments import read_waiting, write_waiting
 from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice

@@ -15,7 +15,7 @@ from chaincode.api import Record
 from chaincode.api.errors import UnknownFunction
 from market.billing.bank.collection import read_accounts
 from market.billing.bank.items import Receivables
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.waiting_payments import waiting_numbers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import last_banked
 from market.endpoint import LedgerClient

@@ -23,7 +23,7 @@ from market.billing.bank.journal import Journal
 from market.billing.bank.open_books import follow_tallies, read_contents
 from market.billing.bank.posting import uncounted
 from market.billing.bank.renewing import BankFile, FileSums, describe_file
-from market.billing.bank.waiting import read_waiting
+from market.billing.bank.waiting_payments import read_waiting
 from market.billing.index import IN_LIST, Index, ask_index
 from market.billing.invoicing.numbering import INVOICES_FOLDER
 

@@ -13,7 +13,7 @@ import stdnum.iso11649
 from stdnum.iso7064 import mod_97_10
 from text_unidecode import unidecode
 
-from market.billing.bank.addresses import country_of_address, split_address
+from market.billing.bank.postal_addresses import country_of_address, split_address
 from market.billing.customers import Customer, Utility, is_qr_iban, plain_iban
 
 FRANCS: Final = "CHF"

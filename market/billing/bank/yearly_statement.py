@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from market.billing.bank.account import DOCUMENT_ENTRIES, AccountEntry, statement_of_account
 from market.billing.bank.items import Receivables
-from market.billing.invoicing.corrections import InvoicedMonth, standing_of, whole_of
 from market.billing.invoicing.issued import IssuedInvoice
+from market.corrections.amounts.differences import InvoicedMonth, standing_of, whole_of
 
 
 class BilledMonth(NamedTuple):

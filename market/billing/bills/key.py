@@ -16,7 +16,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import Int64Array
 from chaincode.metering.records import MAX_HOMES, MAX_ROUNDS, MAX_SLOTS, OpenPeriod, Part, Rule, Sharing
-from market.billing.bills.correction_deadline import CORRECT_S
+from market.corrections.amounts.deadline import CORRECT_S
 from market.local_time import Ints, day_start_s, local_time
 from market.tariffs.charges import HIGHEST_CENTS, Percent, percent_of, require_percent
 from market.tariffs.earlier_values import require_rising

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from market.billing.invoicing.corrections import InvoicedMonth, standing_of
 from market.billing.invoicing.home_month import HomeMonth
+from market.corrections.amounts.differences import InvoicedMonth, standing_of
 from market.tariffs.invoice_lines import NANO_PER_CENT, rounded_upwards
 
 

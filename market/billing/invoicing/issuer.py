@@ -22,26 +22,12 @@ from market.billing.bank.rules import due_date
 from market.billing.bills.billed import BilledPeriod, ItemisedHomes
 from market.billing.customers import Customer, Customers
 from market.billing.invoicing.balance import MonthBalance, find_imbalances, sum_up
-from market.billing.invoicing.corrections import (
-    InvoicedMonth,
-    first_invoice_of,
-    has_amounts,
-    standing_of,
-    whole_of,
-)
 from market.billing.invoicing.earlier_rounding import has_earlier_rounding, with_earlier_rounding
 from market.billing.invoicing.fixed_prices import with_fixed_prices
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, invoice_alone
+from market.billing.invoicing.invoice_terms import InvoiceTerms
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice
 from market.billing.invoicing.joining import join_months
-from market.billing.invoicing.late_amounts import (
-    LateCorrection,
-    LateMonth,
-    LateState,
-    less_settled,
-    review,
-    with_late_readings,
-)
 from market.billing.invoicing.meter_section import MetersOf, metered_of
 from market.billing.invoicing.meter_shares import MeterShares
 from market.billing.invoicing.months import Month, bill_home, days_of, months_later
@@ -59,14 +45,28 @@ from market.billing.invoicing.other_documents import (
 )
 from market.billing.invoicing.payment import InvoicePayment, split_payment, whole_payment
 from market.billing.invoicing.ranges import NumberRanges
-from market.billing.invoicing.reasons import with_reasons
 from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.billing.invoicing.shared_fees import FeeShares, member_days, with_same_shares
 from market.billing.invoicing.split_invoice import metered_by_split
-from market.billing.invoicing.terms import InvoiceTerms
 from market.billing.invoicing.unchanged import MonthHashes, PassedChecks, fingerprint, without_balance
 from market.billing.invoicing.whole_credits import CreditRule
 from market.billing.vat import charged_percent, credited_percent, is_taxed_otherwise
+from market.corrections.amounts.causes import with_reasons
+from market.corrections.amounts.differences import (
+    InvoicedMonth,
+    first_invoice_of,
+    has_amounts,
+    standing_of,
+    whole_of,
+)
+from market.corrections.amounts.late_amounts import (
+    LateCorrection,
+    LateMonth,
+    LateState,
+    less_settled,
+    review,
+    with_late_readings,
+)
 from market.tariffs.choices import chosen
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,

@@ -11,11 +11,11 @@ from collections.abc import Iterable, Sequence
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from market.billing.invoicing.corrections import TOTALS
 from market.billing.invoicing.home_month import Reconciliation
 from market.billing.invoicing.issued import IssuedInvoice, MonthPart, Special
 from market.billing.invoicing.meter_section import Metered, MeterUse
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy
+from market.corrections.amounts.differences import TOTALS
 from market.tariffs.invoice_lines import InvoiceLine
 from market.tariffs.private_energy import PrivateTotals
 from market.units import WH_PER_KWH

@@ -9,13 +9,13 @@ from typing import Final
 from market.billing.bills.billed import BilledPeriod
 from market.billing.customers import Customer
 from market.billing.home_tariffs import own_tariff
-from market.billing.invoicing.corrected_prices import CorrectedPrices
-from market.billing.invoicing.corrections import InvoicedMonth
 from market.billing.invoicing.home_month import HomeMonth, bill_month
-from market.billing.invoicing.late_amounts import LateMonth
-from market.billing.invoicing.late_prices import with_late_prices
 from market.billing.invoicing.meter_weights import Weights
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
+from market.corrections.amounts.corrected_prices import CorrectedPrices
+from market.corrections.amounts.differences import InvoicedMonth
+from market.corrections.amounts.late_amounts import LateMonth
+from market.corrections.amounts.late_prices import with_late_prices
 from market.local_time import local_time, named_days
 from market.tariffs.tariff import NoPrice, Tariff
 from wattloom.messages import Message, Text, message_of, prefixed

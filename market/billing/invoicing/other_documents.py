@@ -16,13 +16,13 @@ from msgspec.structs import replace
 
 from market.billing.bank.rules import due_date
 from market.billing.customers import Customer, Utility
-from market.billing.invoicing.corrections import TOTALS, trades_less
 from market.billing.invoicing.home_month import Reconciliation
 from market.billing.invoicing.issued import Difference, DocumentKind, IssuedInvoice, Reissued, Special
 from market.billing.invoicing.months import days_of
 from market.billing.invoicing.numbering import INVOICES_FOLDER
 from market.billing.invoicing.payment import InvoicePayment
 from market.billing.vat import TREATMENTS
+from market.corrections.amounts.differences import TOTALS, trades_less
 from market.tariffs.choices import chosen
 from market.tariffs.invoice_lines import NANO_PER_CENT, Invoice, InvoiceLine, to_cents
 

@@ -9,11 +9,11 @@ from fractions import Fraction
 from typing import Final
 
 from market.billing.customers import Customer
-from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.home_month import HomeMonth, with_changed_invoice
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_shares import with_lines
 from market.billing.invoicing.months import Month, days_of
+from market.corrections.amounts.differences import standing_of
 from market.tariffs.invoice_lines import (
     NANO_PER_CENT,
     Invoice,

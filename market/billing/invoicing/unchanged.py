@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from market.billing.bills.billed import BilledPeriod
-from market.billing.invoicing.corrections import InvoicedMonth
 from market.billing.invoicing.months import Month, days_of
+from market.corrections.amounts.differences import InvoicedMonth
 from market.tariffs.errors import TariffError
 from market.tariffs.tariff import Tariff
 

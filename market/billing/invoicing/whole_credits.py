@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from datetime import date
 
 from chaincode.accounts.records import Account
-from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import Difference, IssuedInvoice
+from market.corrections.amounts.differences import standing_of
 from market.tariffs.invoice_lines import NANO_PER_CENT
 
 

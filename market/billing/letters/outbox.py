@@ -21,7 +21,7 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from identity import files
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bills.key import BillingError, damaged_file
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import issued_numbers

@@ -16,10 +16,10 @@ from msgspec import UNSET, UnsetType
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode
 from market.billing.bank.items import OpenItem, Receivables, State
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.rules import banking_day
 from market.billing.bank.sepa import can_collect
-from market.billing.bank.waiting import read_waiting
+from market.billing.bank.waiting_payments import read_waiting
 from market.billing.bills.key import BillingError, why_unreadable
 from market.billing.customers import Customer, Customers, Utility
 from market.billing.invoicing.issued import IssuedInvoice

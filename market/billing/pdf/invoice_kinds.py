@@ -8,11 +8,11 @@ from typing import Final
 from msgspec import UnsetType
 
 from market.billing.bank.swiss import FRANCS
-from market.billing.invoicing.corrections import whole_of
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.pdf.paper import ROW, WIDTH, PdfDocument
 from market.billing.vat import note_of
 from market.billing.wording import Wording, later
+from market.corrections.amounts.differences import whole_of
 from market.tariffs.invoice_lines import InvoiceLine
 
 TITLES: Final = {

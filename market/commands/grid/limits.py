@@ -7,7 +7,7 @@ import msgspec
 import typer
 
 from chaincode.services.records import HOUR_S
-from market.commands.grid.desk import GridLedgerAccess, print_record
+from market.commands.grid.ledger_access import GridLedgerAccess, print_record
 from market.commands.options import day_option
 from market.grid import limits, parsing
 from market.grid.figures import GroupFigures, figures_of

@@ -10,7 +10,7 @@ from market.commands.grid import limits as grid_limits
 from market.commands.grid import openadr as grid_openadr
 from market.commands.grid import reports as grid_reports
 from market.commands.grid import setup as grid_setup
-from market.commands.grid.desk import GridLedgerAccess, ProgrammeName, Start, print_record
+from market.commands.grid.ledger_access import GridLedgerAccess, ProgrammeName, Start, print_record
 from market.grid import operator, parsing
 from market.grid.overview import reserve_at
 from market.units import NANO, WH_PER_KWH

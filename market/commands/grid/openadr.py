@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from identity import files
-from market.commands.grid.desk import GridLedgerAccess
+from market.commands.grid.ledger_access import GridLedgerAccess
 from market.grid.openadr.server import VtnClient
 from market.grid.openadr.sync import Follower
 from market.grid.operator import GridError

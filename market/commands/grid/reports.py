@@ -9,7 +9,7 @@ from chaincode.services.delivery import asked_wh, calls_of
 from chaincode.services.records import GridEvent, Phase, Promise, Service
 from identity.parsing import parse
 from market.billing.bills.archive import WithArchive
-from market.commands.grid.desk import GridLedgerAccess, ProgrammeName, Start, print_record
+from market.commands.grid.ledger_access import GridLedgerAccess, ProgrammeName, Start, print_record
 from market.grid import operator
 from market.grid.overview import SHOWN_DAYS, GridOverview, ProgrammeOffer, read_overview
 from market.service.duties.grid_services import audit_event

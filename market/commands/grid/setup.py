@@ -13,7 +13,7 @@ from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api.records import split_party
 from identity import digests, files
 from identity.credentials import ClientIdentity
-from market.commands.grid.desk import GridLedgerAccess
+from market.commands.grid.ledger_access import GridLedgerAccess
 from market.commands.options import Folder, open_market
 from market.grid import operator, parsing
 from market.storage.folder import GRID_OPERATOR, SETTINGS, Town

@@ -133,7 +133,7 @@ def init(
     The key is made here, and never leaves. Once all is ready, the utility forgets the home's devices and
     plan, and its own key for the agent ends. If this fails before that, run it again with the same code.
     """
-    from market.home_app import joining
+    from market.home_app import market_entry
     from market.home_app.folder import SETTINGS, HomeFolder
     from market.home_app.settings import read_settings
 
@@ -147,9 +147,10 @@ def init(
     settings = _with_page(_with_portal_or_tariff(before, folder, market, of_tariff, may_ask=may_ask), page)
     home = HomeFolder.create(folder)
     with home.lock():
-        is_joining = not settings.is_alone and not joining.is_paired(home, settings)
+        is_joining = not settings.is_alone and not market_entry.is_paired(home, settings)
         if is_joining:
-            settings = joining.pair(home, settings, code or _asked("Pairing code", "--code", may_ask=may_ask))
+            code = code or _asked("Pairing code", "--code", may_ask=may_ask)
+            settings = market_entry.pair(home, settings, code)
         settings = _with_devices(home, settings, devices, may_ask=may_ask)
         if is_joining:
             _join(home, before, settings)
@@ -226,13 +227,13 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
 @app.command()
 def leave(folder: Folder) -> None:
     """Move the agent back to the utility, which gets the model of the home's devices; this key ends."""
-    from market.home_app import joining
+    from market.home_app import market_entry
     from market.home_app.folder import HomeFolder
 
     home = HomeFolder(folder)
     with home.lock():
         model = home.settings().model
-        joining.leave(home)
+        market_entry.leave(home)
     typer.echo(f"your utility runs your agent again; {folder} holds your readings until you delete it")
     if model != model.portable().arrived():
         warn("some settings, such as cooling, have not moved; check your devices in the portal")
@@ -353,10 +354,10 @@ def _with_tariff(
 ) -> "HomeSettings":
     """Return the folder's settings, or new ones, with the family's own tariff and without a portal."""
     from market.commands.home.tariff_setup import own_tariff
-    from market.home_app import joining
+    from market.home_app import market_entry
     from market.home_app.settings import HomeSettings
 
-    if before is not None and not before.is_alone and joining.is_in_market(home, before):
+    if before is not None and not before.is_alone and market_entry.is_in_market(home, before):
         fail(f"{home.path}: is paired with {before.portal}; run `wattloom home leave {home.path}` first")
     tariff = own_tariff(before.tariff if before else None, home.path, given, may_ask=may_ask)
     return msgspec.structs.replace(
@@ -461,25 +462,26 @@ def _with_home_assistant(
 
 def _save(home: "HomeFolder", before: "HomeSettings | None", settings: "HomeSettings") -> None:
     """Write the settings if they have changed."""
-    from market.home_app import joining
+    from market.home_app import market_entry
 
     if settings == before:
         return
     if settings.is_alone:
-        joining.go_alone(home, settings)
+        market_entry.go_alone(home, settings)
     else:
         home.put_settings(settings)
 
 
 def _join(home: "HomeFolder", before: "HomeSettings | None", settings: "HomeSettings") -> None:
     """Save the settings of a home that has just been paired, and take over its agent from the utility."""
-    from market.home_app import joining
+    from market.home_app import market_entry
 
     if before is None or not before.is_alone:
         _save(home, before, settings)
-        joining.start(home, settings, tell)
+        market_entry.start(home, settings, tell)
         return
-    joining.start(home, settings, tell)  # first, so that a pairing that fails leaves the home running alone
+    # This comes first, so that a pairing that fails leaves the home running alone.
+    market_entry.start(home, settings, tell)
     _save(home, before, settings)
     if settings.devices is not None and settings.devices.mqtt is not None:
         warn(f"the MQTT topics now have {home.facts().member.home} in place of home; tell your devices")

@@ -9,7 +9,7 @@ from market.billing.bank.account import WORDS, AccountBalance, AccountEntry, Acc
 from market.billing.bank.booking import claims_of
 from market.billing.bank.items import Receivables
 from market.billing.bank.open_books import open_books
-from market.billing.bank.reasons import reason_in_words
+from market.billing.bank.return_reasons import reason_in_words
 from market.billing.invoicing.ranges import find_number, with_printed
 from market.commands.options import Folder, HomeName
 from market.office.bank.accounts import join

@@ -7,7 +7,7 @@ import typer
 from market.commands.options import Folder, open_market
 from market.office.cells import printable
 from market.office.changes.change_log import command_user
-from market.office.today import bank_today
+from market.office.current_day import bank_today
 from market.storage.ledger import endpoint_of
 from market.units import money
 from network.client import ClientError
@@ -33,7 +33,7 @@ def approvals(
 
     The limit is 500 once there are two staff accounts, or `approval_above` under [accounts] in market.toml.
     """
-    from market.office.approval_requests.actions import has_amount
+    from market.office.approval_requests.guarded_actions import has_amount
     from market.office.approval_requests.store import waiting_requests
     from market.office.approvals.service import ApprovalService  # loads slowly
 
@@ -69,7 +69,7 @@ def approvals(
 
 
 def _list(waiting: "list[ApprovalRequest]") -> None:
-    from market.office.approval_requests.actions import has_amount, kind_of
+    from market.office.approval_requests.guarded_actions import has_amount, kind_of
 
     rows = [
         (

@@ -27,10 +27,10 @@ from market.units import money
 from wattloom.terminal import AsJson, fail, is_address, show_facts, show_progress, tell, warn
 
 if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands should not wait for
-    from market.backup.archive import MarketDescription
     from market.backup.catching_up import Missed
     from market.backup.lost_invoices import Resumed
     from market.backup.restoring import Restored
+    from market.backup.tar_file import MarketDescription
 
 
 File = Annotated[
@@ -86,7 +86,7 @@ def backup(
     The market's recovery code opens it. The exit code is 1 if a part of the market was damaged already; the
     file is kept all the same. An invoice's PDF can be generated again, so its loss only gives a warning.
     """
-    from market.backup import archive, taking
+    from market.backup import taking, tar_file
     from wattloom.processes import cleaning_up_when_stopped
 
     if keep is not None and not to.is_dir():
@@ -103,7 +103,7 @@ def backup(
         facts["new_part_bytes"] = sum(part.size for part in taken.new_parts)
     show_facts(facts | {"deleted": len(taken.deleted)}, as_json=as_json)
     if taken.parts:
-        parts = archive.parts_folder(taken.file.parent, taken.facts.market)
+        parts = tar_file.parts_folder(taken.file.parent, taken.facts.market)
         tell(f"it needs its monthly parts: always copy the folder {parts} with it")
     tell("it is encrypted: keep it on another machine, and the recovery code in a third place")
     if taken.temporary_key:
@@ -268,7 +268,7 @@ def restore(
 
 def _harm_of_two_copies(file: Path, key: Path | None) -> str:
     """Say which market a backup holds, if that is possible without making the user type the code twice."""
-    from market.backup.archive import read_manifest
+    from market.backup.tar_file import read_manifest
 
     keys = entered_keys(file, key, []) if key else []
     try:

@@ -10,12 +10,12 @@ import typer
 from market.billing.bank.arrears import AGES, Arrear, MovementLine, lines_of
 from market.billing.bank.delivery import read_file
 from market.billing.bank.items import Receivables, State
-from market.billing.bank.reasons import reason_in_words
+from market.billing.bank.return_reasons import reason_in_words
 from market.billing.invoicing.ranges import find_numbers, name_invoices, with_printed
 from market.commands.options import Folder
 from market.office.bank.bank_files import as_bank
 from market.office.bank.service import BankService, BookingResult, LaterOrders
-from market.office.today import bank_today
+from market.office.current_day import bank_today
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.units import money

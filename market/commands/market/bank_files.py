@@ -12,7 +12,7 @@ import typer
 from identity import files
 from market.commands.options import Folder, month_option
 from market.endpoint import LedgerClient
-from market.office.today import bank_today, market_today
+from market.office.current_day import bank_today, market_today
 from market.storage.folder import Town
 from market.units import money
 from network.client import ClientError, Refused

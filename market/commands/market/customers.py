@@ -16,6 +16,7 @@ from market.commands.options import Folder, HomeName, PortalUrl, day_option, ope
 from market.households.household import Household
 from market.meter_files.tables.code_pages import CODE_PAGES
 from market.office.cells import CellProblem, printable
+from market.office.current_day import clock_today, market_now_s, market_today
 from market.office.customers.customer_cells import cells_of_home
 from market.office.customers.home_cells import home_cells
 from market.office.customers.home_table import read_home_table
@@ -23,7 +24,6 @@ from market.office.customers.lookup import customer_of
 from market.office.homes import importing
 from market.office.homes.importing import HomeChange, ImportResult, Remark
 from market.office.homes.search import HomeState, describe_homes, find_homes
-from market.office.today import clock_today, market_now_s, market_today
 from market.storage.folder import Town
 from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
@@ -271,9 +271,9 @@ def invite_homes(
     The customers of homes whose residents a restore has locked get a recovery link for each of them.
     """
     from market.commands.market.portal import last_url
-    from market.portal.people.accounts import Accounts
     from market.portal.people.inviting import InvitationMethod, Inviting, Mailed
     from market.portal.proxies import origin_of
+    from market.users.user_accounts import Accounts
 
     town = Town(folder)
     now_s = int(time.time())

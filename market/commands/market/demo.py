@@ -328,9 +328,9 @@ def _serving_portal(
 ) -> Iterator[None]:
     """Make the accounts of the utility at `place` in `addresses`, and serve its portal with the tour."""
     from market.commands.market.example import COOLED, NAMES, PASSWORD, STAFF, cooled_homes, let_in
-    from market.portal.people.accounts import Role
     from market.portal.tour.page import Demo, DemoSignIn
     from market.simulation.replay.utilities import NETWORK, certify_visitor
+    from market.users.user_accounts import Role
     from network.client import NotAnswered
 
     let_in(shown, NAMES[place])

@@ -139,7 +139,7 @@ def reissue(folder: Folder, invoice: Number, write: Write = False, as_json: AsJs
 @contextmanager
 def _desk(folder: Path) -> Iterator["DocumentService"]:
     from market.office.approvals.service import GuardedDocumentDesk
-    from market.office.today import bank_today
+    from market.office.current_day import bank_today
 
     with open_market(folder) as (town, records):
         yield GuardedDocumentDesk(town, records, bank_today(town, records, time.time))

@@ -25,7 +25,7 @@ from market.households.readings import Reading, Source
 from market.local_time import day_start_s
 from market.meter_files.curves.quality import Quality
 from market.meter_files.tables.table import NotMeasured
-from market.portal.people.accounts import Accounts, Role
+from market.readings.meter_enrolment import has_identity_service
 from market.simulation.replay.clerk import write_customers
 from market.simulation.replay.cooling import cool_before_market
 from market.simulation.replay.generated import LARGE_ROOF, SLOT_S, generated_homes
@@ -39,10 +39,10 @@ from market.simulation.sample_homes.folder import find_pairs
 from market.storage.agenda import moment_s
 from market.storage.folder import SETTINGS, Town
 from market.storage.heartbeat import read_note
-from market.storage.meter_enrolment import has_identity_service
 from market.storage.records import Records
 from market.storage.settings import MarketKind, SettingsError
 from market.units import NANO
+from market.users.user_accounts import Accounts, Role
 from network.engine_binary import find_engine
 from wattloom.terminal import warn
 

@@ -7,8 +7,8 @@ import typer
 
 from market.commands.options import Folder, open_market
 from market.office.changes.change_log import command_user
+from market.office.current_day import clock_today
 from market.office.prices.example_prices import decide
-from market.office.today import clock_today
 from wattloom.terminal import AsJson, fail, show_json
 
 

@@ -9,8 +9,8 @@ from market.commands.options import Folder, HomeNames, day_option, open_market, 
 from market.local_time import name_days
 from market.office.changes.change_log import command_user
 from market.office.homes import held_readings as held
+from market.readings.inbox import take_again
 from market.storage.folder import Town
-from market.storage.readings.inbox import take_again
 from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell
 

@@ -19,15 +19,15 @@ from market.meter_files.curves.quality import Quality
 from market.meter_files.meter_table.layouts import described_in
 from market.meter_files.tables.table import DataError
 from market.office.changes.change_log import command_user, log_home, log_readings
+from market.office.current_day import market_now_s, market_today
 from market.office.homes.moves import require_invoiced
-from market.office.today import market_now_s, market_today
+from market.readings.day_readings import readings_of
+from market.readings.file_import import held_warning, keep_layout, take_file
+from market.readings.held import release_held
+from market.readings.replacing import ClerksWord
+from market.readings.silent_meters import SilentMeter, silent_meters
+from market.readings.split_import import UnknownMeters
 from market.storage.folder import Town
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.file_import import held_warning, keep_layout, take_file
-from market.storage.readings.held import release_held
-from market.storage.readings.replacing import ClerksWord
-from market.storage.readings.silent_meters import SilentMeter, silent_meters
-from market.storage.readings.split_import import UnknownMeters
 from market.storage.records import Records
 from wattloom.terminal import AsJson, fail, show_table, warn
 

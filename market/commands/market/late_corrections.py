@@ -7,11 +7,11 @@ from typing import Annotated
 
 import typer
 
-from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.months import days_of
 from market.commands.options import Folder, HomeNames, month_option, open_market, require_homes
+from market.corrections.amounts.late_amounts import LateCorrection
 from market.local_time import name_days
-from market.office.today import market_today
+from market.office.current_day import market_today
 from market.storage.ledger import endpoint_of
 from market.units import money
 from network.client import ClientError
@@ -37,8 +37,8 @@ def late_corrections(
     as_json: AsJson = False,
 ) -> None:
     """List, confirm or settle the corrections of days that the ledger has closed."""
+    from market.corrections.decisions import late_invoicing as late
     from market.office.approvals.service import GuardedDocumentDesk  # loads slowly
-    from market.office.invoice_runs import late_invoicing as late
     from market.office.invoice_runs.run import list_late_corrections
 
     if confirm and settled:

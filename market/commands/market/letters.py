@@ -25,10 +25,10 @@ from market.office.bank.reminders import (
     write_reminders,
 )
 from market.office.bank.service import BankService
+from market.office.current_day import bank_today, market_now_s
 from market.office.invoice_runs.single_documents import cents_of
-from market.office.today import bank_today, market_now_s
+from market.office.mail import NoMailServer
 from market.storage.folder import Town
-from market.storage.mail import NoMailServer
 from market.units import money
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, tell, warn
 

@@ -14,6 +14,7 @@ from identity.passphrases import PassphraseFile, read_passphrase
 from market.commands.options import Folder, day_option, open_market
 from market.local_time import local_time
 from market.office.changes.change_log import changing_manufacturers, command_user
+from market.office.homes.manufacturer_vote import is_trusted, vote_for_manufacturer
 from market.office.homes.meter_administration import (
     MeterRow,
     enrol_from_files,
@@ -21,11 +22,10 @@ from market.office.homes.meter_administration import (
     meter_rows,
     revoke_by_clerk,
 )
+from market.readings import meter_enrolment as enrolment
 from market.smart_meter.register_filter import MAX_POWER_KW
-from market.storage import meter_enrolment as enrolment
 from market.storage.folder import METER_ADMIN, Town
 from market.storage.ledger import endpoint_of
-from market.storage.manufacturer_vote import is_trusted, vote_for_manufacturer
 from market.storage.settings import MarketSettings
 from network.client import NotAnswered
 from network.consortium import governance

@@ -7,10 +7,10 @@ import typer
 
 from market.commands.options import Folder, HomeName, day_option
 from market.local_time import local_time
+from market.office.current_day import market_today
 from market.office.customers.tariff_cells import CHOICE_FIELDS
 from market.office.homes import moves
 from market.office.homes.moves import ChangeResult, MeterChange, MeterTime, Move
-from market.office.today import market_today
 from market.storage.folder import Town
 from wattloom.terminal import AsJson, fail, harmless, show_json, warn
 

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Final, Literal
 import typer
 
 from market.commands.options import Folder, PortalUrl
-from market.portal.people.permissions import ALL_PERMISSIONS, Permission
 from market.storage.folder import Town
+from market.users.permissions import ALL_PERMISSIONS, Permission
 from wattloom.processes import check_interrupt, until_stopped
 from wattloom.terminal import fail, host_and_port, tell, warn
 
@@ -131,7 +131,7 @@ def invite(
 ) -> None:
     """Print an invitation link for one portal account, valid for two weeks."""
     from market.office.changes.change_log import command_user, log_invitations
-    from market.portal.people.accounts import OFFICE, Accounts, Role
+    from market.users.user_accounts import OFFICE, Accounts, Role
 
     town = Town(folder)
     becomes = Role(role)
@@ -240,15 +240,15 @@ def _server(
     from market.portal.context import Portal
     from market.portal.health import keep_trying_writes
     from market.portal.notices.sending import keep_sending
-    from market.portal.people.accounts import Accounts
     from market.portal.proxies import THIS_MACHINE, pin_origin
     from market.portal.server import serve
     from market.portal.signing import RENEWS_FORMS
     from market.read_model.views import Views
-    from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
+    from market.service.health.software_version import DECLARE_EVERY_S, DECLARING, declare_release
     from market.service.views import open_views
     from market.storage.heartbeat import beating
     from market.storage.ledger import endpoint_of
+    from market.users.user_accounts import Accounts
     from wattloom.monitoring import serving_metrics
     from wattloom.supervision import Supervisor
 

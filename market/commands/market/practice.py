@@ -35,9 +35,9 @@ def practice(
     It runs until you press Ctrl-C. See docs/tutorials/clerks-month.md.
     """
     from market.commands.market.example import PASSWORD
-    from market.portal.people.accounts import Accounts, Role
     from market.simulation.replay.practice.service import serve
     from market.simulation.replay.practice.town import Practice
+    from market.users.user_accounts import Accounts, Role
 
     is_new = not (folder / SETTINGS).exists()
     found = Practice.create(folder, customers=customers or CUSTOMERS) if is_new else Practice.open(folder)

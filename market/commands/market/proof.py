@@ -26,8 +26,8 @@ def proof(
     from market.commands.bill.proof_report import write_proof  # loads the tariffs and the client
     from market.commands.tariff import days_of
     from market.office.customers.lookup import tariff_choices
+    from market.office.documents.bill_proofs import latest_invoice, prove_bills, prove_split
     from market.storage.ledger import endpoint_of
-    from market.storage.proofs import latest_invoice, prove_bills, prove_split
     from network.client import NotAnswered
 
     town = Town(folder)

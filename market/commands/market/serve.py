@@ -88,7 +88,7 @@ def session(folder: Folder) -> None:
 
     A day is planned only once, so homes that join later that day are not in the plan.
     """
-    from market.office.today import market_now_s
+    from market.office.current_day import market_now_s
 
     town = Town(folder)
     if not town.settings.has_agenda or town.is_simulated:

@@ -25,9 +25,9 @@ from market.commands.market.demo_past import (
 )
 from market.endpoint import Endpoint
 from market.office.partners.utilities import balance_cents, statement_days
-from market.portal.people.accounts import Accounts
 from market.portal.tour.page import DemoState, Phase
 from market.portal.tour.steps import CooledDay
+from market.readings.meter_enrolment import has_identity_service
 from market.service.duties.registration import gather
 from market.service.mailing import keep_mailing_in_simulation
 from market.service.market import Market
@@ -43,8 +43,8 @@ from market.simulation.replay.sure_partners import SurePartners
 from market.simulation.replay.town import Replayed
 from market.simulation.replay.utilities import replaying_together
 from market.storage.clock import NOTICE_SKIP_S, ReplayClock
-from market.storage.meter_enrolment import has_identity_service
 from market.units import money
+from market.users.user_accounts import Accounts
 from network.client import list_all_async
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

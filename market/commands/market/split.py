@@ -8,8 +8,8 @@ import msgspec
 import typer
 
 from market.billing.bills.split_statement import MILLI_WH_PER_KWH
+from market.readings.split_months import month_qualities
 from market.storage.folder import Town
-from market.storage.readings.split_months import month_qualities
 from market.storage.records import Records
 from wattloom.terminal import show_json, show_table, warn
 

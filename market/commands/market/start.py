@@ -88,7 +88,7 @@ def _listen(port: int) -> socket.socket:
 def _first_page(town: Town) -> Iterator[str]:
     """Yield the path to open: an invitation that ends with the context if there is no staff account yet."""
     from market.office.changes.change_log import command_user, log_invitations
-    from market.portal.people.accounts import Accounts, Role
+    from market.users.user_accounts import Accounts, Role
 
     with closing(Accounts.of(town)) as accounts:
         if any(each.role is Role.STAFF for each in accounts.everybody()):

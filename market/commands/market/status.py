@@ -26,8 +26,8 @@ from wattloom.terminal import AsJson, fail, show_facts, show_table, warn
 
 if TYPE_CHECKING:
     from market.read_model.views import Views
+    from market.readings.inbox import FileNote
     from market.service.health.mechanisms import Mechanism
-    from market.storage.readings.inbox import FileNote
 
 
 ENTRIES = 12
@@ -50,8 +50,8 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
 
     The exit code is 1 while a check fails, and 0 if there are only warnings.
     """
+    from market.readings.inbox import file_notes
     from market.service.health.checks import town_checks  # loads the service
-    from market.storage.readings.inbox import file_notes
 
     town = Town(folder)
     checks = town_checks(town)
@@ -86,7 +86,7 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
     """Return the facts shown beside the checks; None for those whose database is unreachable."""
     from sqlalchemy.exc import SQLAlchemyError
 
-    from market.service.health.release import RUNS_TOO_OLD
+    from market.service.health.software_version import RUNS_TOO_OLD
 
     customers = checks.get("market.customers")
     release = checks.get("market.release")
@@ -116,7 +116,7 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
 def _mechanisms(town: Town, checks: Sequence[Check]) -> list["Mechanism"]:
     from sqlalchemy.exc import SQLAlchemyError
 
-    from market.office.today import market_now_s
+    from market.office.current_day import market_now_s
     from market.service.health.mechanisms import mechanisms
 
     try:
@@ -202,7 +202,7 @@ def _show_checks(town: Town, checks: Sequence[Check]) -> None:
 
 def _genesis_hash(town: Town) -> str | None:
     """Return the genesis hash for checking proofs of bills; on a network, None until the service has run."""
-    from market.storage.proofs import stored_genesis_hash  # loads the billing
+    from market.office.documents.bill_proofs import stored_genesis_hash  # loads the billing
 
     return stored_genesis_hash(town).hex() or None
 

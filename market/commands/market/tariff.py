@@ -8,8 +8,8 @@ import typer
 
 from market.commands.market.customers import Apply
 from market.commands.options import Folder
+from market.office.current_day import bank_today
 from market.office.prices.tariff_preview import RecentBills, enter_tariff
-from market.office.today import bank_today
 from market.storage.folder import Town
 from market.tariffs.files import read_tariff, tariff_bytes
 from market.units import money

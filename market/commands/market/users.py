@@ -14,8 +14,8 @@ from market.storage.folder import Town
 from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
 
 if TYPE_CHECKING:
-    from market.portal.people.accounts import Accounts, OpenLink
-    from market.portal.people.users import PortalUser
+    from market.users.user_accounts import Accounts, OpenLink
+    from market.users.user_list import PortalUser
 
 
 def users(
@@ -27,7 +27,7 @@ def users(
 ) -> None:
     """List who can sign in to the portal, and the invitation links that are still open."""
     from market.portal.people.inviting import end_misaddressed
-    from market.portal.people.users import users_of
+    from market.users.user_list import users_of
 
     with _accounts(town := Town(folder)) as accounts, town.records() as records:
         end_misaddressed(town, records, accounts)
@@ -54,8 +54,8 @@ def remove_user(
     The home, its invoices and the logs stay.
     """
     from market.office.changes.change_log import command_user
-    from market.portal.people.accounts import AccountError
-    from market.portal.people.users import keeps_keys, log_removal
+    from market.users.user_accounts import AccountError
+    from market.users.user_list import keeps_keys, log_removal
 
     with _accounts(town := Town(folder)) as accounts, town.records() as records:
         if not dry_run:
@@ -100,8 +100,8 @@ def confirm_user(
     First ask the new colleague directly whether they have made this account.
     """
     from market.office.changes.change_log import command_user
-    from market.portal.people.accounts import Role
-    from market.portal.people.users import confirm_colleague
+    from market.users.user_accounts import Role
+    from market.users.user_list import confirm_colleague
 
     with _accounts(town := Town(folder)) as accounts, town.records() as records:
         account = accounts.account(accounts.listed_name(name))
@@ -117,7 +117,7 @@ def withdraw_link(
 ) -> None:
     """End an invitation or recovery link that nobody has used yet."""
     from market.office.changes.change_log import command_user
-    from market.portal.people.users import log_withdrawal
+    from market.users.user_list import log_withdrawal
 
     with _accounts(town := Town(folder)) as accounts, town.records() as records:
         records.require_writable()
@@ -129,7 +129,7 @@ def withdraw_link(
 
 def _role(user: "PortalUser") -> str:
     """Return a user's role, with the permissions of a staff account that lacks some."""
-    from market.portal.people.permissions import ALL_PERMISSIONS
+    from market.users.permissions import ALL_PERMISSIONS
 
     is_limited = user.role == "staff" and user.permissions != ALL_PERMISSIONS
     role = f"staff ({', '.join(user.permissions) or 'no permissions'})" if is_limited else user.role.value
@@ -139,7 +139,7 @@ def _role(user: "PortalUser") -> str:
 
 
 def _accounts(town: Town) -> "closing[Accounts]":
-    from market.portal.people.accounts import Accounts  # loads slowly
+    from market.users.user_accounts import Accounts  # loads slowly
 
     return closing(Accounts.of(town))
 

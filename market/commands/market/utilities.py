@@ -9,6 +9,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.commands.options import Folder
 from market.local_time import name_days
 from market.office.changes.change_log import command_user, log_statement
+from market.office.current_day import bank_today
 from market.office.invoice_runs.single_documents import DocumentService
 from market.office.partners.partner_invoices import invoice_statement, require_no_open_invoice, with_documents
 from market.office.partners.shared_energy import SharedEnergy, SharedEntry
@@ -24,7 +25,6 @@ from market.office.partners.utilities import (
     parse_month,
     read_itemised_month,
 )
-from market.office.today import bank_today
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.units import WH_PER_KWH, money

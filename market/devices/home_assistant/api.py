@@ -21,8 +21,8 @@ import msgspec
 import websocket
 
 from market.agents.ports import DeviceError
-from market.devices.advice import or_pick_anew
 from market.devices.links import TIMEOUT_S, LinkDown, check_clock, read_secret, tls_context
+from market.devices.remedies import or_pick_anew
 from market.devices.settings import SUPERVISOR_PATH, url_mistake
 from wattloom.messages import Message, Text
 from wattloom.timely import answer_in_time, cause_of, direct_connection, distrust_of

@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from market.agents.ports import DeviceError
-from market.devices.advice import in_addon, or_pick_anew
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.profile import ProfileStep
 from market.devices.home_assistant.units import WATTS, factor, from_celsius, measured, number, to_celsius
 from market.devices.home_assistant.values import Value, Values, action_for, domain_of, stepped, typed
 from market.devices.home_assistant.wiring import Wiring, reach
 from market.devices.links import BATTERY, CAR
+from market.devices.remedies import in_addon, or_pick_anew
 from market.devices.settings import CarEntities
 from market.households.cooling import Cooling
 from wattloom.messages import Message, Text, figure

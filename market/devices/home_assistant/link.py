@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Final
 
 from identity import files
 from market.agents.ports import DeviceError, SetPoints, Telemetry, Weather
-from market.devices.advice import or_pick_anew
 from market.devices.home_assistant import appliances
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import least_w
@@ -34,6 +33,7 @@ from market.devices.links import (
     faults_of,
 )
 from market.devices.plausibility import NOISE_W
+from market.devices.remedies import or_pick_anew
 from market.devices.settings import HomeAssistantSettings
 from market.devices.solar_sensor import SolarSensor
 from wattloom.errors import WattloomError

@@ -14,7 +14,6 @@ from typing import Any, Final
 
 import yaml
 
-from market.devices.advice import in_addon
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import EntityWrite, restoring
 from market.devices.home_assistant.first_values import FirstValues
@@ -23,6 +22,7 @@ from market.devices.home_assistant.values import AUTO, COOL, COOLING_MODES, HEAT
 from market.devices.home_assistant.wiring import SignedPower, Wiring, digest, reach, wirings_of
 from market.devices.links import BATTERY, CAR, device_label
 from market.devices.plausibility import NOISE_W
+from market.devices.remedies import in_addon
 from market.devices.settings import BatteryEntities, HomeAssistantSettings
 from wattloom.messages import Message, Text
 

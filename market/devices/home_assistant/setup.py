@@ -17,7 +17,6 @@ import msgspec
 from market.agents.bounds import require_bounds
 from market.agents.pairing import HomeEquipment
 from market.agents.ports import DeviceError
-from market.devices.advice import in_addon
 from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.discovery import Survey
 from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_profile, shipped_profiles
@@ -34,6 +33,7 @@ from market.devices.home_assistant.values import (
 )
 from market.devices.home_assistant.weather import has_hourly_forecast, solar_forecasts
 from market.devices.home_assistant.wiring import wirings_of
+from market.devices.remedies import in_addon
 from market.devices.settings import FORECAST_SOLAR, HomeAssistantSettings
 from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump

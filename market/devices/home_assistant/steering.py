@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError
-from market.devices.advice import in_addon
 from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import Control, EntityWrite, restoring
 from market.devices.home_assistant.first_values import FirstValues
@@ -39,6 +38,7 @@ from market.devices.home_assistant.values import (
 from market.devices.home_assistant.wiring import Wiring, reach
 from market.devices.links import BATTERY, CAR, MANUAL_OVERRIDE_S, LinkDown, ReadBack, device_label
 from market.devices.plausibility import NOISE_W
+from market.devices.remedies import in_addon
 from wattloom.messages import Message, Text, joined
 
 if TYPE_CHECKING:

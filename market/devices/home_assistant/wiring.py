@@ -10,7 +10,6 @@ from typing import NamedTuple
 import msgspec
 
 from market.agents.ports import DeviceError
-from market.devices.advice import or_pick_anew
 from market.devices.home_assistant.profile import (
     SENSORS,
     DeviceProfile,
@@ -20,6 +19,7 @@ from market.devices.home_assistant.profile import (
 )
 from market.devices.home_assistant.values import LEAST_FAHRENHEIT, Value, Values, domain_of, is_same, typed
 from market.devices.links import COOLING, SET_POINT_OF
+from market.devices.remedies import or_pick_anew
 from market.devices.settings import (
     BatteryEntities,
     CarEntities,

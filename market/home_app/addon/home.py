@@ -13,7 +13,7 @@ from market.agents.pairing import HomeEquipment
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.home_assistant.release import release_package
 from market.devices.settings import HOME_ASSISTANT, DevicesSettings, HomeAssistantSettings
-from market.home_app import joining
+from market.home_app import market_entry
 from market.home_app.addon.agent import AgentThread
 from market.home_app.addon.release import install_release
 from market.home_app.alone import prices
@@ -107,7 +107,7 @@ class AddonHome:
         """
         has_settings = self.folder.settings_file.exists()
         before = self.folder.settings() if has_settings else HomeSettings(portal=portal)
-        self._begin(joining.pair(self.folder, replace(before, portal=portal, gateways=gateways), code))
+        self._begin(market_entry.pair(self.folder, replace(before, portal=portal, gateways=gateways), code))
         self._is_picked = self.is_alone
 
     def stored_tariff(self) -> own.OwnTariff | None:
@@ -160,7 +160,7 @@ class AddonHome:
             self.require_draft()
             self._install_release(settings)
             if settings.is_alone:
-                joining.go_alone(self.folder, settings)
+                market_entry.go_alone(self.folder, settings)
                 self.is_alone = self._is_admitted = True
             else:
                 if not self._is_admitted:  # so that a restart before the take-over starts no agent
@@ -173,8 +173,8 @@ class AddonHome:
         with self._lock:
             draft = self.require_draft()
             if not draft.is_alone and (self.is_alone or not self._is_admitted):
-                joining.reach_ledger(self.folder, draft)
-                self.key_to_confirm = joining.ask_for_mandate(self.folder, draft)
+                market_entry.reach_ledger(self.folder, draft)
+                self.key_to_confirm = market_entry.ask_for_mandate(self.folder, draft)
                 if self.key_to_confirm:
                     return
                 # Store the settings only now: if the pairing fails, the home keeps running without a market.
@@ -188,7 +188,7 @@ class AddonHome:
         with self._lock:
             self._stop()
             try:
-                joining.leave(self.folder)
+                market_entry.leave(self.folder)
             except NotAdmitted:
                 pass  # the portal has moved it already
             except WattloomError:

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from market.devices.advice import advise_buttons
 from market.devices.home_assistant.api import HomeAssistant
+from market.devices.remedies import advise_buttons
 from market.devices.settings import url_mistake
 from market.home_app.addon.home import AddonHome
 from market.home_app.addon.sensors import AddonSensors

@@ -13,7 +13,7 @@ from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict
 
 from market.agents.pairing import MemberFacts
-from market.devices.advice import in_addon
+from market.devices.remedies import in_addon
 from market.local_time import SlotCalendar
 from market.tariffs.bidding_zones import NAMES
 from market.tariffs.charges import HIGHEST_CENTS, Charge, ChargePart, EnergyFrom, Peak, Rate

@@ -19,14 +19,14 @@ from market.home_app.page.prices import expected_prices
 from market.home_app.page.settings import PageSettings
 from market.home_app.page.status import PageBackend
 from market.households.household import Household
-from market.portal.answers import PageResponse, show
+from market.portal.chart_periods import UnknownPeriod
 from market.portal.form_fields import FormError
 from market.portal.formats import EXTENSION, the_place
 from market.portal.home import appliances
 from market.portal.home.house_card import read_learning
 from market.portal.language import LACKS_SHARING
-from market.portal.periods import UnknownPeriod
 from market.portal.real_prices import OWN_VAT
+from market.portal.responses import PageResponse, show
 from market.portal.today.car import read_wish
 from market.portal.today.period import with_period
 from market.portal.today.pledges import named_pledge, skip_problem

@@ -13,7 +13,7 @@ from market.meter_files.curves.meter_sides import Sides, sides_of, warn_of_mixed
 from market.meter_files.curves.misreads import doubt_directions
 from market.meter_files.curves.recording import HOME_COLUMNS, RawSeries, Recording, read_options, typed
 from market.meter_files.findings import Treatment, WarningKind
-from market.meter_files.meter_table.words import DIRECTION_WORDS, Name
+from market.meter_files.meter_table.vocabulary import DIRECTION_WORDS, Name
 from wattloom.messages import Message, Text, figure, joined
 
 SAME_SUM = 0.02

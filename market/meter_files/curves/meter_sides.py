@@ -13,7 +13,7 @@ from market.homes.checks import FloatArray
 from market.meter_files.columns import Channel
 from market.meter_files.curves.double_counts import TOLERANCE, at_same_times
 from market.meter_files.curves.recording import RawSeries, Recording, read_options
-from market.meter_files.meter_table.words import Name, read_name
+from market.meter_files.meter_table.vocabulary import Name, read_name
 from wattloom.messages import Message, join_messages
 
 IDLE_SHARE: Final = 0.1

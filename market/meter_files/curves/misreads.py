@@ -14,7 +14,7 @@ from market.meter_files.curves.sunlight import (
 )
 from market.meter_files.findings import WarningKind
 from market.meter_files.meter_table.part_names import other_medium, suggested
-from market.meter_files.meter_table.words import read_name
+from market.meter_files.meter_table.vocabulary import read_name
 from wattloom.messages import Message, Text
 
 

@@ -8,7 +8,7 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import Final
 
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 
 
 class Quality(IntEnum):

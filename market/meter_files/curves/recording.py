@@ -19,8 +19,8 @@ from market.meter_files.columns import Channel, Clock, FlowDirection, Label, Uni
 from market.meter_files.curves.quality import Quality
 from market.meter_files.findings import FileFindings, options_in
 from market.meter_files.meter_table.layouts import OPEN, Layout, UnknownMeaning, read_meaning
-from market.meter_files.meter_table.words import Name
-from market.meter_files.splits.deliveries import SeriesDelivery
+from market.meter_files.meter_table.vocabulary import Name
+from market.meter_files.splits.series_choice import SeriesDelivery
 from market.meter_files.tables.moments import DateOrder, Moment, NotAMoment, UnknownOrder, read_moment
 from market.meter_files.tables.numbers import GAPS, NotANumber, Notation
 from market.meter_files.tables.table import DataError, TooLarge, Unclear

@@ -8,9 +8,9 @@ from market.local_time import day_start_s, local_time
 from market.meter_files.curves.coverage import Coverage, coverage_of
 from market.meter_files.curves.recording import Answers
 from market.meter_files.findings import FileFindings, WarningKind
-from market.meter_files.large.checking import Reader, Summary, buckets_for
 from market.meter_files.large.folders import group_into_tables, list_files
-from market.meter_files.large.joining import join_pieces, pieces_by_meter
+from market.meter_files.large.home_checks import Reader, Summary, buckets_for
+from market.meter_files.large.joined_files import join_pieces, pieces_by_meter
 from market.meter_files.large.parsing import ReadingScope
 from market.meter_files.large.shelf import Shelf
 from market.meter_files.meter_file import MeterFile, read_meter_file

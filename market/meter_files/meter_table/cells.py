@@ -14,7 +14,7 @@ from market.meter_files.curves.recording import Recording, read_options
 from market.meter_files.meter_table.header import Header
 from market.meter_files.meter_table.layouts import key_for
 from market.meter_files.meter_table.roles import Roles, ValueColumn
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.coded import Coded
 from market.meter_files.tables.numbers import EITHER, GAPS, NotANumber
 from market.meter_files.tables.table import DataError, clean

@@ -8,7 +8,7 @@ from market.local_time import time_zone
 from market.meter_files.curves.recording import Recording
 from market.meter_files.findings import FileFindings, WarningKind
 from market.meter_files.meter_table.header import Header
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.times import TimeColumns, named_zone
 from market.meter_files.tables.zones import StatedZone, seasons, zone_in, zone_titles
 from wattloom.messages import Message

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from market.meter_files.curves.recording import Recording
 from market.meter_files.meter_table.layouts import Layout, built_in, described_in, recognise
-from market.meter_files.meter_table.words import fold, read_name
+from market.meter_files.meter_table.vocabulary import fold, read_name
 from market.meter_files.tables.moments import is_clock, is_day_number, is_moment, is_unix_time
 from market.meter_files.tables.table import HEADER_WITHIN_LINES, Line, NoReadings
 from market.meter_files.tables.times import TIME

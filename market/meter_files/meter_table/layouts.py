@@ -18,7 +18,7 @@ import yaml
 from market.local_time import UnknownTimeZone, time_zone
 from market.meter_files.columns import Clock, FlowDirection, Label, Unit
 from market.meter_files.findings import FileFindings, Treatment
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.moments import DateOrder
 from market.meter_files.tables.numbers import Mark
 from market.meter_files.tables.table import DataError, Unclear, read_text

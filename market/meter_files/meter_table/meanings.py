@@ -14,7 +14,7 @@ from market.meter_files.meter_table.header import Header
 from market.meter_files.meter_table.layouts import ColumnRole, Meaning, key_for, read_meaning
 from market.meter_files.meter_table.roles import Roles, ValueColumn, described_name
 from market.meter_files.meter_table.titles import Titles
-from market.meter_files.meter_table.words import (
+from market.meter_files.meter_table.vocabulary import (
     DIRECTION_WORDS,
     GENERATION,
     NOT_ELECTRICITY,

@@ -10,7 +10,7 @@ from market.meter_files.meter_table.factors_and_zones import check_factors
 from market.meter_files.meter_table.header import Header
 from market.meter_files.meter_table.roles import NUMBER
 from market.meter_files.meter_table.row_times import RowTimes
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.table import Block, DataError, Unclear, clean
 from market.meter_files.tables.zones import Bools
 from wattloom.messages import Message, prefixed

@@ -8,7 +8,7 @@ from urllib.parse import unquote
 
 from market.meter_files.columns import Channel
 from market.meter_files.meter_table.layouts import Meaning
-from market.meter_files.meter_table.words import OBIS, Name, fold, read_name
+from market.meter_files.meter_table.vocabulary import OBIS, Name, fold, read_name
 
 OTHER_MEDIA = re.compile(
     r"\b((erd|aard)?gas|gaz|(warm|kalt|trink|ab)?wasser|(hot |cold )?water|eau|agua|acqua|chaleur"

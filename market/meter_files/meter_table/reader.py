@@ -19,7 +19,7 @@ from market.meter_files.meter_table.row_times import RowTimes
 from market.meter_files.meter_table.table_rows import RowReader
 from market.meter_files.meter_table.time_columns import find_time_columns, time_candidates
 from market.meter_files.meter_table.titles import Titles
-from market.meter_files.meter_table.words import METER_ID
+from market.meter_files.meter_table.vocabulary import METER_ID
 from market.meter_files.tables import table
 from market.meter_files.tables.numbers import Notation, shown_mark
 from market.meter_files.tables.table import LOOK_AT_LINES, Block, NoReadings, clean, lines_of

@@ -15,7 +15,7 @@ from market.meter_files.meter_table.layouts import ColumnRole, Meaning
 from market.meter_files.meter_table.part_names import partitions_of
 from market.meter_files.meter_table.row_times import RowTimes
 from market.meter_files.meter_table.titles import Titles
-from market.meter_files.meter_table.words import (
+from market.meter_files.meter_table.vocabulary import (
     GENERATION,
     KINDS,
     NO_ENERGY,

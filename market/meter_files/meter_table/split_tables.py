@@ -18,7 +18,7 @@ from market.meter_files.meter_table.partitions import HEAD_BLOCKS, with_partitio
 from market.meter_files.meter_table.reader import WITH_OFFSET, from_line
 from market.meter_files.meter_table.roles import OWN_FORM
 from market.meter_files.meter_table.titles import Titles
-from market.meter_files.meter_table.words import home_rank, read_name
+from market.meter_files.meter_table.vocabulary import home_rank, read_name
 from market.meter_files.splits.eda_report import is_eda_report
 from market.meter_files.standards.nem12 import is_nem12
 from market.meter_files.tables.coded import CodedRows

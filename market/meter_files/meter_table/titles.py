@@ -12,7 +12,7 @@ from market.meter_files.findings import FileFindings
 from market.meter_files.meter_table.factors_and_zones import check_factors
 from market.meter_files.meter_table.header import Header
 from market.meter_files.meter_table.part_names import ALSO_OF_FILES, FULL_METER_ID, PartName, suggested
-from market.meter_files.meter_table.words import (
+from market.meter_files.meter_table.vocabulary import (
     DIRECTION_WORDS,
     KINDS,
     NOT_ELECTRICITY,

@@ -18,9 +18,9 @@ from market.local_time import Ints, time_zone
 from market.meter_files.curves.late_times import nearest_minute_s
 from market.meter_files.curves.quality import Quality, quality_in
 from market.meter_files.meter_ids import ungrouped
-from market.meter_files.meter_table.words import fold
-from market.meter_files.splits.deliveries import MAX_KWH, Deliveries, SeriesDelivery
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.splits.points import MILLI_WH_PER_KWH, STEP_S, EnergyCurve, PointDirection, SeriesKind
+from market.meter_files.splits.series_choice import MAX_KWH, Deliveries, SeriesDelivery
 from market.meter_files.tables.moments import DateOrder, Moment, NotAMoment, is_moment, read_moment
 from market.meter_files.tables.numbers import GAPS, NotANumber, Notation
 from market.meter_files.tables.table import BLOCK_CELLS, HEADER_WITHIN_LINES, Block, Line, clean

@@ -13,8 +13,8 @@ import numpy as np
 
 from market.meter_files.curves.quality import Quality
 from market.meter_files.meter_ids import ungrouped
-from market.meter_files.splits.deliveries import MAX_KWH, Deliveries, MessageRole, SeriesDelivery
 from market.meter_files.splits.points import MILLI_WH_PER_KWH, STEP_S, EnergyCurve, PointDirection, SeriesKind
+from market.meter_files.splits.series_choice import MAX_KWH, Deliveries, MessageRole, SeriesDelivery
 from market.meter_files.standards.other_formats import root_of
 from market.meter_files.tables.moments import YEARS
 from market.meter_files.tables.table import DataError, NoReadings

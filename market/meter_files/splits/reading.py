@@ -12,11 +12,11 @@ from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.recording import Recording
 from market.meter_files.findings import FileFindings
 from market.meter_files.splits import eda_report
-from market.meter_files.splits.deliveries import Deliveries
 from market.meter_files.splits.eda_report import is_eda_report, read_eda_report
 from market.meter_files.splits.messages import SDAT, is_message, read_message
 from market.meter_files.splits.points import MILLI_WH_PER_KWH, STEP_S, PointDirection, SeriesKind, SplitFile
-from market.meter_files.standards.flows import MEANINGS, Flow, record_flows
+from market.meter_files.splits.series_choice import Deliveries
+from market.meter_files.standards.directed_energy import MEANINGS, Flow, record_flows
 from market.meter_files.standards.other_formats import name_by_header, name_by_start, read_start
 from market.meter_files.tables.sources import FilePart, Intake, parts_of
 from market.meter_files.tables.table import Block, DataError, NoReadings, reading

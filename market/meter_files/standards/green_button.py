@@ -14,7 +14,7 @@ from market.meter_files.columns import Channel, Unit
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.recording import Recording
 from market.meter_files.findings import all_of
-from market.meter_files.standards.flows import MEANINGS, Flow, record_flows
+from market.meter_files.standards.directed_energy import MEANINGS, Flow, record_flows
 from market.meter_files.standards.green_button_feed import (
     AGAIN,
     BLOCK,

@@ -12,7 +12,7 @@ from market.local_time import Ints, local_time
 from market.meter_files.curves.quality import GREEN_BUTTON, Quality
 from market.meter_files.curves.recording import Recording
 from market.meter_files.curves.series import MAX_BRIDGED_S, STEPS_S
-from market.meter_files.standards.flows import Flow
+from market.meter_files.standards.directed_energy import Flow
 from market.meter_files.standards.green_button_feed import AGAIN, NUMBER, Resource
 from market.meter_files.tables.zones import Bools
 from wattloom.messages import Message, day_and_time, prefixed

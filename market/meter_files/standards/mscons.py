@@ -13,6 +13,7 @@ import numpy as np
 
 from market.meter_files.columns import Channel
 from market.meter_files.curves.recording import Recording
+from market.meter_files.standards.directed_energy import MEANINGS, record_flows
 from market.meter_files.standards.edifact import (
     AGAIN,
     MAX_SEGMENT,
@@ -21,7 +22,6 @@ from market.meter_files.standards.edifact import (
     segment_texts,
     signs_of,
 )
-from market.meter_files.standards.flows import MEANINGS, record_flows
 from market.meter_files.standards.mscons_meters import (
     OBIS,
     EdifactMessage,

@@ -17,9 +17,9 @@ from market.meter_files.columns import Channel
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.recording import Recording
 from market.meter_files.curves.series import MAX_SPARSE
-from market.meter_files.meter_table.words import NO_ENERGY, NOT_ELECTRICITY, REACTIVE, SHARE
+from market.meter_files.meter_table.vocabulary import NO_ENERGY, NOT_ELECTRICITY, REACTIVE, SHARE
+from market.meter_files.standards.directed_energy import Flow
 from market.meter_files.standards.edifact import AGAIN
-from market.meter_files.standards.flows import Flow
 from market.meter_files.standards.mscons_values import Values
 from market.meter_files.tables.zones import Bools
 from wattloom.messages import Message, Text

@@ -16,8 +16,8 @@ from market.local_time import Ints
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.recording import Recording
 from market.meter_files.curves.series import STEPS_S
+from market.meter_files.standards.directed_energy import Flow
 from market.meter_files.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_segment
-from market.meter_files.standards.flows import Flow
 from market.meter_files.tables.zones import Bools
 from wattloom.messages import Message, figure
 

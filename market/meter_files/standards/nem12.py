@@ -18,7 +18,7 @@ from market.local_time import time_zone
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.recording import Recording
 from market.meter_files.findings import WarningKind, all_of
-from market.meter_files.standards.flows import Flow
+from market.meter_files.standards.directed_energy import Flow
 from market.meter_files.standards.nem12_registers import Day, Stream, record_meter, stream_of
 from market.meter_files.tables.moments import Moment
 from market.meter_files.tables.numbers import Notation, shown_mark

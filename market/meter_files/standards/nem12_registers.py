@@ -17,7 +17,7 @@ import numpy as np
 from market.meter_files.columns import Channel
 from market.meter_files.curves.quality import Quality
 from market.meter_files.curves.recording import Recording
-from market.meter_files.standards.flows import MEANINGS, Flow, record_flows
+from market.meter_files.standards.directed_energy import MEANINGS, Flow, record_flows
 from market.meter_files.tables.zones import Bools
 from wattloom import DAY_S
 from wattloom.messages import Message, prefixed

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from market.local_time import day_start_s, local_time
 from market.meter_files.columns import Label
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.moments import (
     DateOrder,
     Moment,

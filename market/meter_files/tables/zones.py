@@ -11,7 +11,7 @@ import numpy as np
 import numpy.typing as npt
 
 from market.local_time import Ints, UnknownTimeZone, time_zone
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.tables.table import Line
 from wattloom import DAY_S
 

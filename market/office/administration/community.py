@@ -23,8 +23,8 @@ from market.office.customers import second_person
 from market.office.customers.customer_cells import customer_from
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.office.customers.member_cells import foreign_treatments
+from market.pricing.unmeant_prices import is_example
 from market.storage.folder import Town
-from market.storage.own_prices import is_example
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
 from market.tariffs.choices import Choice, with_choice

@@ -14,8 +14,8 @@ from tomlkit.items import Comment, Table
 from identity import files
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_text
 from market.office.changes.change_log import differences
+from market.office.mail import ascii_address
 from market.storage.folder import SETTINGS, Town
-from market.storage.mail import ascii_address
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject, FieldChange, LoggedChange
 from market.storage.settings import MailSettings, parse_settings

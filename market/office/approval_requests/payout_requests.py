@@ -5,12 +5,12 @@ from collections import defaultdict
 from datetime import date
 
 from market.billing.bank.files import BankFiles, write_bank_files
+from market.billing.bank.next_files import preview
 from market.billing.bank.pain import Instruction
 from market.billing.bank.payout_limit import payout_of, read_register
-from market.billing.bank.planning import preview
 from market.billing.customers import Customers
 from market.endpoint import LedgerClient
-from market.office.approval_requests.actions import Payouts
+from market.office.approval_requests.guarded_actions import Payouts
 from market.office.approval_requests.payout_evidence import payout_lines
 from market.office.approval_requests.previews import Preview
 from market.office.approval_requests.store import close_request, store_request, waiting_requests

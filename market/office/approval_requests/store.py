@@ -4,7 +4,7 @@ import time
 
 import msgspec
 
-from market.office.approval_requests.actions import Action, MemberPrices, Payouts, Refund, kind_of
+from market.office.approval_requests.guarded_actions import Action, MemberPrices, Payouts, Refund, kind_of
 from market.office.approval_requests.previews import Preview
 from market.office.changes.change_log import differences
 from market.storage.folder import Town

@@ -2,7 +2,7 @@
 
 from datetime import date
 
-from market.office.approval_requests.actions import ChangedTerms, ChangedWeights, MemberPrices
+from market.office.approval_requests.guarded_actions import ChangedTerms, ChangedWeights, MemberPrices
 from market.office.approval_requests.previews import Preview
 from market.office.cells import BadCells
 from market.office.customers.home_table import HomeTable, Row

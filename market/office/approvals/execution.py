@@ -5,7 +5,10 @@ from collections.abc import Iterable
 import msgspec
 
 from market.billing.invoicing.issued import IssuedInvoice
-from market.office.approval_requests.actions import (
+from market.corrections.decisions.correcting_prices import CorrectionPlan
+from market.corrections.decisions.correction_effect import CorrectionEffect
+from market.corrections.decisions.late_invoicing import decide
+from market.office.approval_requests.guarded_actions import (
     Assignment,
     BankAction,
     Credit,
@@ -19,10 +22,7 @@ from market.office.approval_requests.payout_evidence import payouts_preview
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.bank.service import BankService
 from market.office.changes.change_log import author_of
-from market.office.invoice_runs.late_invoicing import decide
 from market.office.invoice_runs.single_documents import DocumentService
-from market.office.prices.correction_effect import CorrectionEffect
-from market.office.prices.price_corrections import CorrectionPlan
 
 
 async def run_bank_action(action: BankAction, desk: BankService, *, write: bool) -> Preview:

@@ -4,7 +4,7 @@ import secrets
 from datetime import date
 from typing import Final
 
-from market.office.approval_requests.actions import NewBankAccount
+from market.office.approval_requests.guarded_actions import NewBankAccount
 from market.office.approval_requests.store import (
     ApprovalRequest,
     close_request,
@@ -12,8 +12,8 @@ from market.office.approval_requests.store import (
     waiting_requests,
 )
 from market.office.cells import Cells, Say
+from market.office.current_day import market_now_s
 from market.office.homes.importing import ImportResult, import_homes, import_preview, one_row
-from market.office.today import market_now_s
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeWay

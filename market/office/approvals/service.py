@@ -16,8 +16,11 @@ from market.billing.bank.pain import Instruction
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import writing
+from market.corrections.decisions.correcting_prices import CorrectionPlan, plan_correction, save_correction
+from market.corrections.decisions.correction_effect import correction_effect
+from market.corrections.decisions.late_invoicing import HAS_CHANGED
 from market.endpoint import Endpoint, LedgerClient
-from market.office.approval_requests.actions import (
+from market.office.approval_requests.guarded_actions import (
     Action,
     Assignment,
     BankAction,
@@ -60,10 +63,7 @@ from market.office.customers.second_person import (
     has_four_eyes,
     payout_approvers,
 )
-from market.office.invoice_runs.late_invoicing import HAS_CHANGED
 from market.office.invoice_runs.single_documents import DocumentService
-from market.office.prices.correction_effect import correction_effect
-from market.office.prices.price_corrections import CorrectionPlan, plan_correction, save_correction
 from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeWay

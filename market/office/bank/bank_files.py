@@ -7,20 +7,20 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from market.billing.bank import blocking_returns, posting, renewing, waiting
+from market.billing.bank import blocking_returns, posting, renewing, waiting_payments
 from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.handing_in import note_handed_in
+from market.billing.bank.next_files import MARKED, HeldPayment, PaymentPlan, preview, unbanked
 from market.billing.bank.open_books import open_books
 from market.billing.bank.pain import Instruction
-from market.billing.bank.planning import MARKED, HeldPayment, PaymentPlan, preview, unbanked
 from market.billing.bank.renewing import BankFile
 from market.billing.invoicing.numbering import note_written, read_gap, require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
 from market.office.approval_requests.payout_requests import write_guarded
 from market.office.cells import Say
 from market.office.changes.change_log import log_bank_work
+from market.office.current_day import market_today
 from market.office.customers.lookup import customers_of, payout_limit_of
-from market.office.today import market_today
 from market.storage.folder import Town
 from market.storage.records import Records
 from network.client import AsyncClient
@@ -129,7 +129,7 @@ def release(town: Town, numbers: Iterable[int], *, by: str = "") -> None:
         held = state_of(town, records, market_today(town, records)).waiting
         fields = {*blocking_returns.FIELDS, MARKED.field}
         returned = {each.number for each in held if any(field in fields for field, _ in each.faults)}
-        waiting.release(folder, chosen, returned=returned)
+        waiting_payments.release(folder, chosen, returned=returned)
         log_bank_work(records, by, "release", sorted(chosen))
 
 

@@ -22,7 +22,7 @@ from market.billing.bank.bookkeeping import (
 from market.billing.bank.collection import find_payments
 from market.billing.bank.deposits import Deposit
 from market.billing.bank.items import Receivables
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.waiting_payments import waiting_numbers
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import issued_numbers, last_banked, require_whole, writing

@@ -34,9 +34,9 @@ from market.office.customers.customer_cells import cells_of
 from market.office.customers.home_cells import home_cells
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
 from market.office.customers.tariff_cells import tariff_cells
+from market.readings.meter_enrolment import IDENTITY, manufacturers_of
 from market.storage.folder import SETTINGS, Town
-from market.storage.meter_enrolment import IDENTITY, manufacturers_of
-from market.storage.periods import PeriodChange
+from market.storage.meter_periods import PeriodChange
 from market.storage.records import Records
 from market.storage.records.change_log import (
     ChangeAuthor,
@@ -46,7 +46,7 @@ from market.storage.records.change_log import (
     FieldChange,
     LoggedChange,
 )
-from market.storage.records.changes import Transaction
+from market.storage.records.transaction import Transaction
 from market.tariffs.home_choices import TariffChoice
 from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.units import money

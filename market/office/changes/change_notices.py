@@ -17,8 +17,8 @@ from market.billing.letters.texts import change_text
 from market.billing.wording import Wording
 from market.office.customers.home_table import write_table
 from market.office.customers.lookup import customers_in_file, sender_name
+from market.office.mail import MailDeclined, MailError, NoMailServer, NotSent, connected, send
 from market.storage.folder import Town
-from market.storage.mail import MailDeclined, MailError, NoMailServer, NotSent, connected, send
 from market.storage.records import Records
 from market.storage.records.change_log import (
     ChangeAuthor,

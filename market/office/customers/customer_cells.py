@@ -10,10 +10,10 @@ import stdnum.iban
 from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
-from market.billing.bank.addresses import country_code
+from market.billing.bank.postal_addresses import country_code
 from market.billing.customers import Customer, Language, Mandate, plain_iban
 from market.households.household import Household
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.office.cells import (
     BadCells,
     CellProblem,
@@ -27,7 +27,7 @@ from market.office.cells import (
 )
 from market.office.customers.member_cells import member_cells, read_member_cells
 from market.office.customers.tariff_cells import as_exported, read_tariff_cells, tariff_cells
-from market.storage.mail import ascii_address
+from market.office.mail import ascii_address
 from market.tariffs.home_choices import TariffChoice, TariffChoices
 
 LONGEST_LINE, MAX_LINES = 70, 5

@@ -13,16 +13,16 @@ from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from market.meter_files.meter_table.words import fold
+from market.meter_files.meter_table.vocabulary import fold
 from market.meter_files.reader_process import read_apart
 from market.meter_files.tables.moments import DateOrder, NotAMoment
 from market.meter_files.tables.sources import Intake, parts_of
 from market.meter_files.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReadings, clean, reading
 from market.meter_files.tables.workbooks import TypedCell
 from market.office.cells import CellProblem, day_of, printable
-from market.office.customers.damage import as_seen, damage_of, doubts_of_cells
 from market.office.customers.member_cells import OF_NEW_MEMBERS
 from market.office.customers.member_list import as_own_table
+from market.office.customers.spreadsheet_damage import as_seen, damage_of, doubts_of_cells
 from market.office.customers.tariff_cells import FEED_IN, LAST_CHANGE
 
 MAX_ROWS: Final = 100_000

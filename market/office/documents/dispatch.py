@@ -17,9 +17,9 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bank.claims import Claim
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.open_books import open_books
 from market.billing.bank.outdated_requests import OutdatedRequest, asks_for_transfer, outdated_request
-from market.billing.bank.planning import read_invoices
 from market.billing.bank.summaries import to_transfer_cents
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
@@ -31,8 +31,8 @@ from market.billing.letters import outbox, reminders
 from market.billing.letters.outbox import MAIL, Mailing, MailState
 from market.billing.pdf.logo import logo_of
 from market.office.customers.lookup import customers_of
+from market.office.mail import ascii_address
 from market.storage.folder import Town
-from market.storage.mail import ascii_address
 from market.storage.records import Records
 from market.storage.size_cache import SizeCache
 from wattloom.messages import Message, Remedy, message_of

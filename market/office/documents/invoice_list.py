@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import IO, Final, NamedTuple
 
 from market.billing.bank.matching import numbers_in
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.swiss import referenced_numbers
 from market.billing.bills.key import BillingError
 from market.billing.index import stamp_of

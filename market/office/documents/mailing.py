@@ -17,8 +17,7 @@ from market.billing.letters.texts import invoice_text, mail_text, reminder_title
 from market.billing.wording import Wording
 from market.office.changes.change_log import author_of, log_action
 from market.office.documents.dispatch import DamagedDocuments, Dispatch
-from market.storage.folder import Town
-from market.storage.mail import (
+from market.office.mail import (
     MAX_UNANSWERED,
     MailError,
     MailRefused,
@@ -28,6 +27,7 @@ from market.storage.mail import (
     connected,
     send,
 )
+from market.storage.folder import Town
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeSubject
 from market.storage.settings import MailSettings

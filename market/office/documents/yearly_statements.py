@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from market.billing.bank.items import Receivables
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.yearly_statement import yearly_statement
 from market.billing.invoicing.numbering import require_whole
 from market.billing.letters.reminders import customer_today

@@ -13,8 +13,8 @@ import stdnum.iban
 from market.billing.bank.checks import check_account, check_customer, check_in_francs
 from market.billing.customers import Customer
 from market.office.cells import CellProblem, Cells
-from market.office.customers.damage import KEPT_DIGITS
 from market.office.customers.home_table import Row
+from market.office.customers.spreadsheet_damage import KEPT_DIGITS
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeSubject
 from wattloom import DAY_S

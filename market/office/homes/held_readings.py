@@ -9,15 +9,13 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from market.households.high_readings import larger_flow_wh
 from market.households.readings import Source
 from market.meter_files.curves.plausibility import LARGEST_CONNECTION_KW, OVER_CONNECTION
 from market.office.changes.change_log import log_action, log_home
-from market.office.today import market_today
-from market.storage.folder import Town
-from market.storage.high_readings import larger_flow_wh
-from market.storage.periods import earliest_day
-from market.storage.readings.estimates import estimate_day
-from market.storage.readings.held import (
+from market.office.current_day import market_today
+from market.readings.estimates import estimate_day
+from market.readings.held import (
     awaited_days,
     awaited_files,
     end_hold,
@@ -25,8 +23,10 @@ from market.storage.readings.held import (
     release_held,
     unread_files,
 )
-from market.storage.readings.inbox import dismiss_note
-from market.storage.readings.long_intervals import end_spread
+from market.readings.inbox import dismiss_note
+from market.readings.long_intervals import end_spread
+from market.storage.folder import Town
+from market.storage.meter_periods import earliest_day
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from market.storage.records.held import HeldDay

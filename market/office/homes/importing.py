@@ -19,7 +19,7 @@ from market.billing.customers import Customer, Language
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.numbering import writing
 from market.households.household import Household
-from market.office.approval_requests.actions import MemberPrices
+from market.office.approval_requests.guarded_actions import MemberPrices
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.approval_requests.store import ApprovalNeeded, store_request
 from market.office.cells import BadCells, CellProblem, Cells, Say, noting, rounded
@@ -31,7 +31,6 @@ from market.office.customers.customer_cells import (
     customer_from,
     doubts_of_email,
 )
-from market.office.customers.damage import PADDED
 from market.office.customers.home_cells import home_cells, household_from, read_connection_kw
 from market.office.customers.home_table import HomeTable, Row, write_table
 from market.office.customers.lookup import CUSTOMERS, customers_in_file, homes_customers
@@ -47,6 +46,7 @@ from market.office.customers.member_cells import (
     unknown_tariffs,
 )
 from market.office.customers.second_person import has_four_eyes
+from market.office.customers.spreadsheet_damage import PADDED
 from market.office.customers.tariff_cells import EARLIER_TARIFFS, LAST_CHANGE, TARIFF_COLUMNS, tariff_cells
 from market.office.homes.doubts import (
     LONG_IDS,
@@ -66,11 +66,11 @@ from market.office.homes.tariff_changes import first_uninvoiced_day, mark_days_d
 from market.office.invoice_runs.progress import mark_preview_outdated
 from market.office.invoice_runs.report import ask_for_run
 from market.storage.folder import Town
-from market.storage.periods import NameTaken, PeriodChange, named
+from market.storage.meter_periods import NameTaken, PeriodChange, named
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, FieldChange
-from market.storage.records.changes import Transaction
 from market.storage.records.points import MeteringPoint
+from market.storage.records.transaction import Transaction
 from market.tariffs.home_choices import TariffChoices
 from market.tariffs.tariff import TariffError
 from wattloom.file_locks import lock_file

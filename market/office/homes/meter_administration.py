@@ -13,11 +13,11 @@ from identity.device_certificates import parse_device
 from identity.errors import IdentityError
 from market.households.household import Household
 from market.office.changes.change_log import log_action
-from market.office.today import market_now_s
-from market.smart_meter.reports import Readiness
+from market.office.current_day import market_now_s
+from market.readings.meter_enrolment import MeterRefused, enrol_meters, homes_of_meters, revoke_meter
+from market.smart_meter.receipt_messages import Readiness
 from market.storage.folder import Town
-from market.storage.meter_enrolment import MeterRefused, enrol_meters, homes_of_meters, revoke_meter
-from market.storage.periods import homes_by_meter
+from market.storage.meter_periods import homes_by_meter
 from market.storage.records import Records
 from market.storage.records.certified_meters import CertifiedMeter
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject

@@ -9,21 +9,21 @@ import msgspec
 from msgspec.structs import replace
 
 from market.billing.customers import Customer
+from market.corrections.marks.late_marking import closed_days, mark_late_move
 from market.households.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
 from market.office.cells import CellProblem, Say
 from market.office.changes.change_log import command_user, log_homes
+from market.office.current_day import market_now_s
 from market.office.customers.lookup import customers_in_file
 from market.office.homes.handover import Handover, NextPrices
 from market.office.invoice_runs.progress import mark_preview_outdated
-from market.office.today import market_now_s
+from market.readings.inbox import take_again
 from market.storage.folder import Town
-from market.storage.late_marking import closed_days, mark_late_move
-from market.storage.periods import HomesEdit, PeriodChange, named, own_meters, with_days
-from market.storage.readings.inbox import take_again
+from market.storage.meter_periods import HomesEdit, PeriodChange, named, own_meters, with_days
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
-from market.storage.records.changes import Transaction
+from market.storage.records.transaction import Transaction
 from market.storage.refusals import ChangeRefused, NameTaken, RefusalReason
 from wattloom.messages import day_and_time
 

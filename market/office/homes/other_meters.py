@@ -18,7 +18,7 @@ from market.billing.invoicing.meter_weights import (
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import writing
 from market.households.household import Household
-from market.office.approval_requests.actions import ChangedWeights
+from market.office.approval_requests.guarded_actions import ChangedWeights
 from market.office.approval_requests.previews import Preview, PreviewLine
 from market.office.approval_requests.store import ApprovalNeeded, store_request
 from market.office.cells import BadCells, CellProblem, Cells, noting, read_day

@@ -20,7 +20,7 @@ from market.office.customers.lookup import homes_customers
 from market.office.homes.home_copies import read_copied_homes
 from market.office.homes.lost_homes import is_same_home, read_lost_homes
 from market.storage.folder import Town
-from market.storage.periods import MeterTaken, require_own_meters
+from market.storage.meter_periods import MeterTaken, require_own_meters
 from market.storage.records import Records
 from market.storage.records.points import MeteringPoint
 

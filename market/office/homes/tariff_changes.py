@@ -17,7 +17,7 @@ from market.storage.agenda import AHEAD
 from market.storage.folder import Town
 from market.storage.modes import MONTHS
 from market.storage.records import Records
-from market.storage.records.changes import Transaction
+from market.storage.records.transaction import Transaction
 from market.tariffs.home_choices import TariffChoices, first_difference
 
 

@@ -6,12 +6,12 @@ from datetime import date
 from msgspec.structs import replace
 
 from market.billing.customers import Customers
-from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.invoice_terms import InvoiceTerms
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.numbering import Gap
-from market.billing.invoicing.terms import InvoiceTerms
-from market.office.approval_requests.actions import Credit
+from market.corrections.amounts.differences import standing_of
+from market.office.approval_requests.guarded_actions import Credit
 from market.office.approval_requests.store import close_request, waiting_requests
 from market.office.changes.change_log import author_of
 from market.office.invoice_runs.months import TownMonth

@@ -15,10 +15,10 @@ from market.billing.customers import Customer
 from market.billing.invoicing.documents import invoiced_months
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import DAY, months_later
+from market.corrections.marks.price_corrections import read_corrections
 from market.office.customers.lookup import customers_of
-from market.storage.example_decisions import read_example_decisions
+from market.pricing.example_decisions import read_example_decisions
 from market.storage.folder import Town
-from market.storage.price_corrections import read_corrections
 from market.storage.records import Records
 from market.tariffs.choices import chosen
 

@@ -7,9 +7,9 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import date
 
-from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.meter_section import MeterUse
+from market.corrections.amounts.differences import standing_of
 from market.households.household import Household
 from market.meter_files.splits.points import PointDirection
 from market.office.invoice_runs.months import InvoiceRunContext

@@ -4,15 +4,15 @@ from collections.abc import Mapping, Sequence
 from datetime import date
 
 from market.billing.customers import Customers
-from market.billing.invoicing.corrections import InvoicedMonth, standing_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import Month
+from market.corrections.amounts.differences import InvoicedMonth, standing_of
+from market.corrections.marks.price_corrections import read_corrections, with_corrections
 from market.office.invoice_runs.totals import month_totals, priced_split
-from market.storage.example_decisions import read_example_decisions
+from market.pricing.example_decisions import read_example_decisions
+from market.pricing.unmeant_prices import in_place_of_example
+from market.readings.split_months import read_split_month
 from market.storage.folder import Town
-from market.storage.own_prices import in_place_of_example
-from market.storage.price_corrections import read_corrections, with_corrections
-from market.storage.readings.split_months import read_split_month
 from market.storage.records import Records
 from market.units import money_figure
 from wattloom.messages import Message, Remedy, Text

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from chaincode.accounts.records import Account
 from market.billing.bank.items import Receivables
+from market.billing.bank.next_files import unbanked
 from market.billing.bank.open_books import open_books
-from market.billing.bank.planning import unbanked
 from market.billing.bank.posting import uncounted
 from market.billing.customers import Customers
 from market.billing.invoicing.home_documents import numbers_of

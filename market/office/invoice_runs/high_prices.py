@@ -4,8 +4,8 @@ from datetime import date
 
 from market.billing.customers import Customers
 from market.billing.invoicing.months import days_of
+from market.pricing.unmeant_prices import confirmed_cents
 from market.storage.folder import Town
-from market.storage.own_prices import confirmed_cents
 from market.tariffs.home_choices import choices_between
 from market.tariffs.tariff import Tariff
 from market.tariffs.unit_slips import lacks_decimal_mark, unit_message

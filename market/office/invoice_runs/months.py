@@ -17,24 +17,24 @@ from chaincode.metering.records import Quality as Vouching
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import BilledPeriod, read_billed, read_trades_of
-from market.billing.bills.correction_deadline import CORRECT_S
 from market.billing.bills.services import read_served
 from market.billing.bills.statement import read_gain_cap
 from market.billing.invoicing.meter_weights import Weights, read_weights, weights_in, with_next_tenants
 from market.billing.invoicing.months import Month, days_of, months_later, on_days
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn
+from market.corrections.amounts.deadline import CORRECT_S
+from market.corrections.decisions.late_invoicing import NO_READINGS as NO_READINGS
+from market.corrections.decisions.late_invoicing import marked_homes, outdated_bills, read_late_corrections
 from market.endpoint import LedgerClient
 from market.households.household import Household
 from market.local_time import Ints
 from market.meter_files.curves.quality import Quality
 from market.office.customers.lookup import homes_customers
-from market.office.invoice_runs.late_invoicing import NO_READINGS as NO_READINGS
-from market.office.invoice_runs.late_invoicing import marked_homes, outdated_bills, read_late_corrections
 from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
-from market.storage.exchange_prices import ExchangeQuery, ask_late, days_to_correct
+from market.pricing.exchange_prices import ExchangeQuery, ask_late, days_to_correct
+from market.readings.day_readings import readings_of
+from market.readings.held import held_homes
 from market.storage.folder import Town
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.held import held_homes
 from market.storage.records import Records
 from market.tariffs.errors import NoPrice
 from market.tariffs.stored_prices import DayPrices, Stage, StoredPrices

@@ -9,10 +9,10 @@ from datetime import date
 from typing import NamedTuple
 
 from market.billing.customers import Customers
+from market.billing.invoicing.invoice_terms import InvoiceTerms
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import days_of, months_later
 from market.billing.invoicing.numbering import Gap
-from market.billing.invoicing.terms import InvoiceTerms
 from market.office.invoice_runs.missed_days import first_closed_day
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.storage.folder import SETTINGS

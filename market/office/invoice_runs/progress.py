@@ -12,8 +12,8 @@ import msgspec
 from msgspec.structs import replace
 
 from identity import files
-from market.office.invoice_runs.plan import Progress
 from market.office.invoice_runs.report import RunReport
+from market.office.invoice_runs.run_plan import Progress
 from market.storage.folder import Town
 from wattloom.file_locks import lock_file
 from wattloom.messages import Message

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from market.billing.bank import planning, sepa
+from market.billing.bank import next_files, sepa
 from market.billing.bank.account_terms import AccountTerms
 from market.billing.bank.items import InvoiceHead
 from market.billing.bank.open_books import open_books
@@ -26,7 +26,9 @@ def propose_refunds(
     heads = msgspec.convert(new, list[InvoiceHead], from_attributes=True)
     books = open_books(folder, new=heads, terms=terms)
     end = months_later(run.through, 1)
-    automatic = {each.number for each in (*planning.unbanked(folder, terms), *new) if sepa.can_pay_out(each)}
+    automatic = {
+        each.number for each in (*next_files.unbanked(folder, terms), *new) if sepa.can_pay_out(each)
+    }
     held = {books.account_of(each.home) for each in run.held}
     refunds = []
     for account in sorted(books.cases.keys() - held):

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 from sqlalchemy.exc import OperationalError
 
-from market.billing.bank import planning, renewing
+from market.billing.bank import next_files, renewing
 from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.collection import even_out
 from market.billing.bank.order_lookup import orders_of
@@ -20,10 +20,10 @@ from market.billing.bank.reserves import reserve_for_run
 from market.billing.customers import Customers
 from market.billing.index import comparing_once
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.meter_weights import read_weights, weights_in
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import note_written, require_resumed, writing
+from market.corrections.amounts.late_amounts import LateCorrection
 from market.endpoint import Endpoint
 from market.office.changes.change_log import SERVICE, author_of, follow_files, log_invoice_run
 from market.office.customers.lookup import customers_of, payout_limit_of
@@ -32,15 +32,15 @@ from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.months import InvoiceRunContext, read_known_accounts
 from market.office.invoice_runs.old_records import note_last_invoice
 from market.office.invoice_runs.passed_checks import save_passed_checks
-from market.office.invoice_runs.plan import Progress, make_plan, price_late_corrections
 from market.office.invoice_runs.report import CHANGED, RunReport, keep_run, last_change, last_run
+from market.office.invoice_runs.run_plan import Progress, make_plan, price_late_corrections
 from market.office.invoice_runs.single_documents import finish_reissue
 from market.office.invoice_runs.uneven_accounts import book_void_bills
 from market.office.invoice_runs.waiting_days import bill_waiting_days
 from market.office.invoice_runs.year_end import require_year_end
+from market.readings.inbox import waiting_files
 from market.storage.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.storage.folder import Town
-from market.storage.readings.inbox import waiting_files
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
 from wattloom.health import reason_of
@@ -257,7 +257,7 @@ def _note_unbanked(office: InvoiceRunContext, through: date) -> None:
 
     If this run is interrupted, the next run can then still report those files.
     """
-    numbers = {each.number for each in planning.unbanked(office.town.invoices)}
+    numbers = {each.number for each in next_files.unbanked(office.town.invoices)}
     if numbers := numbers - {each.number for each in orders_of(office.town.invoices, numbers)}:
         last = last_run(office.town) or RunReport(today=office.today, through=through, is_finished=False)
         keep_run(office.town, replace(last, bank_numbers=sorted(numbers.union(last.bank_numbers or ()))))
@@ -277,7 +277,7 @@ async def _with_payments(
     folder, today = office.town.invoices, office.today
     limit = payout_limit_of(office.town)
     plan = await asyncio.to_thread(
-        planning.preview, folder, today=today, customers=customers, new=new, guard=limit
+        next_files.preview, folder, today=today, customers=customers, new=new, guard=limit
     )
     held = {each.invoice.number for each in plan.waiting}
     invoices = [

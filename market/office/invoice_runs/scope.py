@@ -7,19 +7,19 @@ from datetime import date
 from pathlib import Path
 
 from market.billing.customers import Customers
+from market.billing.invoicing.invoice_terms import InvoiceTerms, read_terms
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.late_amounts import LateCorrection, LateState
 from market.billing.invoicing.meter_weights import read_weights
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import Gap, require_resumed
-from market.billing.invoicing.terms import InvoiceTerms, read_terms
+from market.corrections.amounts.late_amounts import LateCorrection, LateState
+from market.corrections.decisions.late_decision_backup import apply_restored_decisions
+from market.corrections.marks.price_corrections import months_to_correct
 from market.households.household import Household
-from market.office.invoice_runs.late_decision_backup import apply_restored_decisions
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.old_months import OldMonths, find_old_months
 from market.office.invoice_runs.report import RunReport
 from market.storage.modes import MONTHS
-from market.storage.price_corrections import months_to_correct
 
 
 @dataclass(frozen=True, slots=True)

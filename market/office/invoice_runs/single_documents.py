@@ -17,12 +17,12 @@ from msgspec.structs import replace
 from chaincode.accounts.records import DebtLine
 from market.billing.bank.account_terms import terms_under
 from market.billing.bank.invoice_balances import with_balances
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, partner_account
+from market.billing.invoicing import invoice_terms as stored_terms
 from market.billing.invoicing import other_documents as others
-from market.billing.invoicing import terms as stored_terms
-from market.billing.invoicing.corrections import changes_of, standing_of
+from market.billing.invoicing.invoice_terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.months import DAY
 from market.billing.invoicing.numbering import (
@@ -35,8 +35,8 @@ from market.billing.invoicing.numbering import (
 from market.billing.invoicing.partner_documents import make_partner_document
 from market.billing.invoicing.ranges import NumberRanges
 from market.billing.invoicing.table_files import read_table
-from market.billing.invoicing.terms import PERIOD_MONTHS, HomeTerms, InvoicePeriod
 from market.billing.vat import TREATMENTS, charged_percent
+from market.corrections.amounts.differences import changes_of, standing_of
 from market.office.changes.change_log import author_of, command_user, log_action
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.old_records import note_last_invoice

@@ -35,17 +35,11 @@ from market.meter_files.curves.plausibility import OVER_CONNECTION, SPIKE_KW
 from market.meter_files.curves.quality import Quality
 from market.meter_files.splits.points import STEP_S, PointDirection
 from market.office.invoice_runs.months import InvoiceRunContext
-from market.storage.example_decisions import read_example_decisions
+from market.office.issuing_limit import fit_own_limit
+from market.pricing.example_decisions import read_example_decisions
+from market.pricing.unmeant_prices import in_place_of_example, require_own_prices
+from market.readings.split_months import OwnValues, SplitMonth, month_slots, read_split_month, some_points
 from market.storage.folder import Town
-from market.storage.issuing_limit import fit_own_limit
-from market.storage.own_prices import in_place_of_example, require_own_prices
-from market.storage.readings.split_months import (
-    OwnValues,
-    SplitMonth,
-    month_slots,
-    read_split_month,
-    some_points,
-)
 from market.tariffs.choices import chosen
 from market.tariffs.tariff import NoPrice, SlotPrices, Tariff
 from market.units import NANO

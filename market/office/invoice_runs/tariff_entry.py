@@ -16,9 +16,9 @@ from identity import files
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.months import DAY, months_later
 from market.office.invoice_runs.report import last_run
+from market.pricing.unmeant_prices import require_own_prices
 from market.storage.agenda import AHEAD
 from market.storage.folder import Town
-from market.storage.own_prices import require_own_prices
 from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import Tariff, TariffError
 from wattloom.file_locks import lock_file

@@ -14,8 +14,8 @@ from market.billing.invoicing.months import Month, bill_home
 from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.billing.invoicing.shared_fees import FeeShares, member_days
 from market.office.invoice_runs.split_bills import SplitPricing
+from market.readings.split_months import OwnValues, SplitMonth
 from market.storage.folder import Town
-from market.storage.readings.split_months import OwnValues, SplitMonth
 from market.tariffs.tariff import NoPrice, Tariff
 from wattloom.messages import Text
 

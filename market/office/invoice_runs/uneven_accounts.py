@@ -16,10 +16,10 @@ from chaincode.api import AlreadyExists, NotFound
 from chaincode.api.errors import UnknownFunction
 from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Receivables
-from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.invoice_terms import read_terms
 from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.numbering import Gap, read_gap, write_gap
-from market.billing.invoicing.terms import read_terms
+from market.corrections.amounts.differences import standing_of
 from market.office.invoice_runs.months import InvoiceRunContext, TownMonth
 from market.storage.folder import Town
 from network.client import Refused

@@ -6,9 +6,9 @@ from typing import Final
 
 from identity import files
 from market.billing.bills.key import BillingError
+from market.pricing.unmeant_prices import require_own_prices
 from market.storage.folder import Town
 from market.storage.on_demand import ASKED, is_asked, read_rounds
-from market.storage.own_prices import require_own_prices
 from market.storage.records import Records
 from wattloom.file_locks import lock_file
 

@@ -4,7 +4,7 @@ from datetime import date
 from pathlib import Path
 from typing import Final
 
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import issued_numbers, last_number
 from wattloom.messages import Message

@@ -1,1 +1,1 @@
-"""Changing a market's tariff, and correcting prices that have been billed."""
+"""Changing a market's tariff. `market/corrections/` corrects prices that have been billed."""

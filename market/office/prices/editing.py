@@ -24,11 +24,11 @@ from market.office.prices.price_doubts import with_confirmed
 from market.office.prices.price_form import PriceForm
 from market.office.prices.price_kinds import VAT_RATE, read_number, read_price
 from market.office.prices.tariff_text import parse_tariff, require_own_file
+from market.pricing.unmeant_prices import FORM_SOURCE, is_example, require_own_prices
 from market.storage.agenda import AHEAD
 from market.storage.countries import EXAMPLE_SOURCE
 from market.storage.folder import Town
 from market.storage.on_demand import is_asked
-from market.storage.own_prices import FORM_SOURCE, is_example, require_own_prices
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
 from market.tariffs.charges import NamedTariff, Rate

@@ -8,9 +8,9 @@ from market.billing.invoicing.numbering import writing
 from market.office.changes.change_log import log_action
 from market.office.invoice_runs.progress import forget_preview
 from market.office.invoice_runs.report import ask_for_run
-from market.storage.example_decisions import ExampleDecision, add_example_decision, read_example_decisions
+from market.pricing.example_decisions import ExampleDecision, add_example_decision, read_example_decisions
+from market.pricing.unmeant_prices import gives_way, tariff_without_example
 from market.storage.folder import Town
-from market.storage.own_prices import gives_way, tariff_without_example
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject
 from wattloom.messages import year_and_month

@@ -8,13 +8,13 @@ from msgspec.structs import replace
 
 from market.billing.bills.key import SharingKey
 from market.office.cells import BadCells, CellProblem, unit_problem
-from market.storage.folder import Town
-from market.storage.own_prices import (
+from market.pricing.unmeant_prices import (
     is_example,
     unconfirmed_example,
     unconfirmed_example_key,
     unconfirmed_slips,
 )
+from market.storage.folder import Town
 from market.tariffs.tariff import Tariff
 from market.typed_numbers import CENTS, has_cent_unit, parse_number
 from wattloom.messages import figure

@@ -20,6 +20,7 @@ from market.households.household import Household
 from market.households.readings import metered
 from market.local_time import Ints
 from market.office.changes.change_log import changing_tariff, command_user, line_label
+from market.office.current_day import market_today
 from market.office.customers.lookup import admission_of, choices_of_day, tariff_choices
 from market.office.invoice_runs.months import MorePrices
 from market.office.invoice_runs.tariff_entry import (
@@ -29,11 +30,10 @@ from market.office.invoice_runs.tariff_entry import (
     start_of_first_tariff,
 )
 from market.office.prices.tariff_text import parse_tariff, require_own_file
-from market.office.today import market_today
+from market.pricing.unmeant_prices import require_own_prices
 from market.storage.agenda import AHEAD
 from market.storage.folder import Town
-from market.storage.own_prices import require_own_prices
-from market.storage.periods import METERS
+from market.storage.meter_periods import METERS
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor
 from market.tariffs.admission import Outside

@@ -10,18 +10,18 @@ from msgspec import Meta
 
 from market.billing.bank.bookkeeping import Export
 from market.billing.bank.items import OpenItem, Receivables, read_head
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.open_books import open_books
-from market.billing.bank.planning import read_invoices
 from market.billing.invoicing.home_documents import numbers_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import issued_numbers
 from market.office.bank.bookkeeping import tables_of
 from market.office.documents.invoice_list import Listed, listed_of
-from market.portal.answers import download
 from market.portal.api.operations import ApiError, PageSize, as_json, operation
 from market.portal.context import the_portal
 from market.portal.office import invoices
 from market.portal.office.bank_files import export_of
+from market.portal.responses import download
 
 bp = Blueprint("billing", __name__)
 

@@ -13,7 +13,7 @@ from werkzeug.routing import Rule
 from market.portal.api.operations import Operation, Problem
 from market.portal.description import path_of, schemas_of
 from market.portal.people.access import public
-from market.portal.people.permissions import ALL_RIGHTS, need_of
+from market.users.permissions import ALL_RIGHTS, need_of
 
 bp = Blueprint("description", __name__)
 

@@ -12,9 +12,9 @@ from market.portal.api.operations import ApiError, FieldProblem, as_json, operat
 from market.portal.context import the_portal
 from market.portal.office.readings import import_upload
 from market.portal.office.uploads import LARGEST_MB, Upload, safe_name
-from market.storage.readings.answers import UploadAnswers
-from market.storage.readings.file_import import ImportedFile, held_warning
-from market.storage.readings.replacing import ClerksWord
+from market.readings.file_import import ImportedFile, held_warning
+from market.readings.file_questions import UploadAnswers
+from market.readings.replacing import ClerksWord
 
 bp = Blueprint("meter_files", __name__)
 

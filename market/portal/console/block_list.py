@@ -10,12 +10,12 @@ from flask import Blueprint, request
 from sqlalchemy.exc import SQLAlchemyError
 
 from chaincode.api.context import MarketClock
-from market.portal.answers import PageResponse, show
 from market.portal.console.blocks import validator_names
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.read_model.blocks import NOT_KEPT, ReadBlock, Reader
 from market.read_model.indexer import entry_of
 from market.read_model.search import QUARTER_S

@@ -11,13 +11,13 @@ from chaincode import installed
 from chaincode.api import ChaincodeError
 from chaincode.governance.messages import Validators
 from chaincode.governance.records import address_of
+from market.office.documents.bill_proofs import read_lineage
 from market.portal.console.words import ConsoleError, decoded
 from market.portal.context import the_portal
 from market.portal.language import gettext, translated
 from market.read_model.blocks import NOT_KEPT, ReadBlock, Reader
 from market.read_model.indexer import entry_of, introduced_in
 from market.read_model.search import IndexEntry
-from market.storage.proofs import read_lineage
 from network.chain.errors import ChainError
 from network.chain.validators import Commit, Flag
 from network.chain.verify import check_block_id, check_content, verify_commit

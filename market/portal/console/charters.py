@@ -13,11 +13,11 @@ from market.office.partners import charters as office
 from market.office.partners.charter_words import CharterWords, charter_words, state_in_words
 from market.office.partners.charters import CharterError, CharterState, OwnCharter
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.people.access import guests_too
+from market.portal.responses import PageResponse, show
 from network.client import Client, ClientError
 
 bp = Blueprint("charters", __name__)

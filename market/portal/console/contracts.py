@@ -9,8 +9,8 @@ from flask import Blueprint
 from chaincode import installed
 from chaincode.governance.messages import UpgradeView
 from chaincode.governance.records import Rules
-from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, unanswered
+from market.portal.responses import PageResponse, show
 from network.client import ClientError
 
 bp = Blueprint("contracts", __name__)

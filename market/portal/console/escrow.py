@@ -14,11 +14,11 @@ from chaincode.escrow.records import PageOfPayments, Paid, PurseRef, PurseView, 
 from market.holds.database import SqlBooks
 from market.holds.rule import BookEntry
 from market.office.homes.home_copies import hold_database
-from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.context import Portal, the_portal
 from market.portal.key_tree import KeyPath, key_path_of
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.read_model.blocks import Reader
 from market.read_model.search import IndexEntry
 from market.storage.own_servers import hold_node_path

@@ -9,7 +9,6 @@ from flask import Blueprint, Response, request, url_for
 from msgspec.structs import replace
 
 from market.households.consent import Purpose
-from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.blocks import BlockPage, TransactionPage, block_hash, block_page, transaction_page
 from market.portal.console.ledger import read_ledger
@@ -17,6 +16,7 @@ from market.portal.console.words import ConsoleError, day_of_text, is_party
 from market.portal.context import the_portal
 from market.portal.home.visits import LEDGER, note_visit
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.read_model.search import (
     BLOCK_HEAD_DIGITS,
     END,

@@ -7,9 +7,9 @@ from typing import Final
 
 from flask import Response
 
-from market.portal.answers import download
 from market.portal.console.words import plain
 from market.portal.context import the_portal
+from market.portal.responses import download
 
 FORMULA: Final = ("=", "+", "-", "@")
 """Spreadsheets treat a cell that begins with one of these as a formula. Source: OWASP, CSV Injection."""

@@ -24,10 +24,10 @@ from market.grid.overview import GridOverview, can_be_called, read_overview
 from market.grid.refusals import explain
 from market.office.changes.change_log import log_action
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too, may_open
+from market.portal.responses import PageResponse, show
 from market.storage.folder import GRID_OPERATOR
 from market.storage.records.change_log import ChangeSubject
 from network.client import AsyncClient, ClientError, CommitUnknown, Refused

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from chaincode.api import Change, Forbidden, InvalidArgument
 from chaincode.api.errors import HistoryUnavailable
 from chaincode.api.history import prefix_of
-from market.portal.answers import PageResponse, show
 from market.portal.console.explorer import PAGE, require_consent
 from market.portal.console.ledger import read_ledger
 from market.portal.console.words import ConsoleError, decoded, is_party
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from network.client import Client, Refused
 
 bp = Blueprint("key_history", __name__)

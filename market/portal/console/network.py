@@ -22,11 +22,11 @@ from chaincode.escrow.records import HoldNode, Term, TermRef
 from chaincode.governance.messages import PageRequest, UpgradeView, Validators
 from chaincode.governance.records import Incident, Observer, ObserverOwners, Seat, SeatStatus, address_of
 from chaincode.governance.seats import majority
-from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, remember_nodes, unanswered
-from market.portal.console.members import read_members
+from market.portal.console.organisations import read_members
 from market.portal.context import the_portal
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.read_model.blocks import NOT_KEPT, Reader
 from market.service.health.files import gateway_root_expiries, meter_root_expiries, officer_expiries
 from market.service.health.ledger import ask_gateway

@@ -12,7 +12,7 @@ import msgspec
 
 from market.billing.bank.items import State
 from market.billing.bank.summaries import summarise_arrears
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.waiting_payments import waiting_numbers
 from market.billing.index import folder_stamps, stamp_of
 from market.billing.invoicing.numbering import ISSUED
 from market.billing.letters.outbox import MailState

@@ -13,7 +13,7 @@ from sqlalchemy.exc import SQLAlchemyError
 
 from market.office.next_steps import NextSteps, next_steps
 from market.portal import axes, charts
-from market.portal.answers import PageResponse, show
+from market.portal.chart_periods import Period, asked_period, days_of
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.market_day import BilledDay, MarketDay, last_billed_day, market_day, with_ledger
@@ -24,7 +24,7 @@ from market.portal.context import the_portal
 from market.portal.health import shown_checks
 from market.portal.language import gettext, translated
 from market.portal.money.community import DaySurplus, surplus_days
-from market.portal.periods import Period, asked_period, days_of
+from market.portal.responses import PageResponse, show
 from market.portal.trading.price_days import DayPrices, price_days
 from market.service.health.mechanisms import Mechanism, mechanisms
 from network.client import ClientError

@@ -7,13 +7,13 @@ from flask import Blueprint, Response
 
 from chaincode.governance.messages import AnyAction, PageRequest, Proposal, SetObservers, Status, Upgrade
 from chaincode.governance.records import Vote
-from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.network import node_owners
 from market.portal.console.words import cents
 from market.portal.context import the_portal
 from market.portal.language import translated
+from market.portal.responses import PageResponse, show
 from network.client import Client, ClientError, list_all, whole
 from network.consortium.action_fields import Kind, show_value, split_unit
 from network.consortium.action_forms import FORMS, LABELS

@@ -10,8 +10,8 @@ from flask import Blueprint
 from market.agents.pairing import BalanceWorth
 from market.households.consent import Purpose
 from market.households.household import Household
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
+from market.portal.responses import PageResponse, show
 from market.storage.records.community_days import CommunityCosts
 
 bp = Blueprint("savings", __name__)

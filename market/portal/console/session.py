@@ -17,13 +17,13 @@ from chaincode.transactive.messages import DualsUpdated, PageOfRecords, SessionI
 from chaincode.transactive.records import Phase, Residual
 from chaincode.transactive.rounding import PICO_PER_KWH_IN_NANO_PER_WH, round_half_up
 from chaincode.transactive.terms import Billing, Terms
-from market.portal.answers import PageResponse, show
 from market.portal.console.joint_plan import HomeChange, StreetChange, home_change, street_change
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.overview import log_chart
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.read_model.blocks import NOT_KEPT, Reader
 from market.read_model.records import SessionRecord
 from market.read_model.search import END

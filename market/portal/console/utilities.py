@@ -16,13 +16,13 @@ from market.office.partners.partner_invoices import invoice_statement, require_n
 from market.office.partners.shared_energy_tables import reconciliation, shared_csv
 from market.office.partners.utilities import UtilitiesError, UtilitiesMonth
 from market.portal import signing
-from market.portal.answers import PageResponse, download, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.formats import month_name
 from market.portal.language import gettext, language
 from market.portal.people.access import guests_too
+from market.portal.responses import PageResponse, download, show
 from network.client import ClientError
 from wattloom.logs import log
 from wattloom.messages import message_of

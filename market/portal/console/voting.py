@@ -25,7 +25,7 @@ from identity.signatures import VerifyingKey
 from market.portal import signing
 from market.portal.console import proposals
 from market.portal.console.ledger import read_ledger
-from market.portal.console.members import read_members
+from market.portal.console.organisations import read_members
 from market.portal.console.refusals import governance_refusal
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal

@@ -19,7 +19,7 @@ from identity.errors import IdentityError, IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents import pairing
 from market.agents.bounds import require_bounds, steerable
-from market.agents.control.balance import BalanceAnswer, BalanceReport
+from market.agents.control.live_balance import BalanceAnswer, BalanceReport
 from market.agents.forecast.forecasts import HISTORY_DAYS
 from market.agents.pairing import (
     HomeEquipment,

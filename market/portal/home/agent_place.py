@@ -9,12 +9,12 @@ from identity.digests import agent_id
 from market.agents.pairing import HomeEquipment
 from market.households.household import Household
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.form_fields import FormError
 from market.portal.home import custody, moving
 from market.portal.language import gettext
 from market.portal.people.passwords import require_password
+from market.portal.responses import PageResponse, show
 from market.portal.signing import ContractCall
 from network.client import ClientError
 

@@ -13,9 +13,9 @@ from market.agents.pairing import SettledDay
 from market.billing.bills.proof import BillProof, ProofInvalid
 from market.billing.bills.proven_day import ProvenDay
 from market.office.customers.lookup import tariff_choices
+from market.office.documents.bill_proofs import prove_bills, stored_genesis_hash
 from market.portal.context import Portal
 from market.read_model.records import BillRecord
-from market.storage.proofs import prove_bills, stored_genesis_hash
 from market.tariffs.errors import TariffError
 from network.client import Client, ClientError, Refused
 from wattloom.logs import log

@@ -23,10 +23,10 @@ from market.households.appliances import (
 )
 from market.households.household import Household
 from market.local_time import SlotCalendar
-from market.portal.answers import PageResponse, show
 from market.portal.form_fields import KWH, FormError, read_number, read_time
 from market.portal.formats import clock
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.portal.today.car import next_time_s
 from market.portal.today.figures import TodayPage
 from market.tariffs.errors import NoPrice

@@ -11,7 +11,7 @@ from market.households.consent import ON_JOINING, Consent, Purpose, answered, ch
 from market.households.household import Household
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import gettext
-from market.portal.people.accounts import OFFICE, Role
+from market.users.user_accounts import OFFICE, Role
 
 bp = Blueprint("consent", __name__)
 

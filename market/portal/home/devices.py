@@ -17,13 +17,13 @@ from market.households.cooling import Comfort, Cooling
 from market.households.devices import HeatPump, HomeCar
 from market.households.household import Boldness, HomeBattery, Household
 from market.households.kinds import LOADS, without
-from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
 from market.portal.home.appliances import ApplianceSite
 from market.portal.home.consent import asks_about_balance
 from market.portal.home.house_card import HouseCard, house_card, read_learning
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.portal.today.hosted import hosted_day
 
 bp = Blueprint("devices", __name__)

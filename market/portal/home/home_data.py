@@ -24,22 +24,22 @@ from market.households.household import Household
 from market.households.readings import Source
 from market.office.changes.change_log import log_erasure
 from market.office.customers.lookup import customer_of
-from market.portal.answers import PageResponse, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too, sees_customer, sign_in_names
-from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
+from market.portal.responses import PageResponse, download, show
 from market.portal.trading.desk_figures import trade_figures
 from market.portal.trading.listed_offers import own_offers
 from market.portal.trading.private_trades import declared_by
 from market.read_model.records import TradesBySource
+from market.readings.split_months import read_split_month
 from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
 from market.service.private_trading import desk_of
 from market.storage.modes import split_months
-from market.storage.readings.split_months import read_split_month
 from market.storage.records.change_log import ChangeAuthor
 from market.storage.records.plans import DAY_PLANS_KEPT_S
+from market.users.user_accounts import Role
 from wattloom import DAY_S
 
 bp = Blueprint("home_data", __name__)

@@ -14,7 +14,6 @@ from chaincode.registry.records import ClientId
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import KWH, FormError, read_number, read_price
 from market.portal.formats import cent_name, cent_price
@@ -22,6 +21,7 @@ from market.portal.home import custody
 from market.portal.language import gettext
 from market.portal.money.page import exact_energy
 from market.portal.people.passwords import require_password
+from market.portal.responses import PageResponse, show
 from market.portal.signing import ContractCall
 from market.service.duties.registration import usual_mandate
 from market.units import NANO, WH_PER_KWH

@@ -7,7 +7,7 @@ agents would soon hold all of the portal's threads. So one request at a time wri
 from threading import Lock
 from typing import Final
 
-from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.live_balance import BalanceReport, Signal
 from market.portal.people.throttle import Throttle
 from market.storage.records import Records
 

@@ -10,11 +10,11 @@ from chaincode.registry.records import HomeId, Installation, Meter, MeterId
 from identity.parsing import parse
 from market.households.readings import Source
 from market.meter_files.curves.quality import Quality
-from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.home.custody import custody_of
 from market.portal.home.meter_certificates import Existence, MeterChain, chain_of, existence_of
 from market.portal.key_tree import draw_tree
+from market.portal.responses import PageResponse, show
 from market.portal.signing import client_of
 from network.client import ClientError, Refused
 from network.transactions import Signer

@@ -17,8 +17,8 @@ from chaincode.registry.records import Meter
 from identity.device_certificates import parse_device
 from market.households.household import Household
 from market.portal.context import Portal
+from market.readings.meter_enrolment import MeterRefused, genuine_meter, manufacturers_of
 from market.smart_meter.running import open_epochs
-from market.storage.meter_enrolment import MeterRefused, genuine_meter, manufacturers_of
 from network.client import Client, Refused
 
 

@@ -23,10 +23,10 @@ from market.households.household import Household
 from market.portal import signing
 from market.portal.context import Portal
 from market.portal.home import custody
-from market.portal.people.accounts import Account
 from market.portal.signing import ContractCall
 from market.service.duties.registration import usual_mandate
 from market.storage.folder import PAIRING
+from market.users.user_accounts import Account
 from wattloom.file_locks import lock_file
 
 CODE_S: Final = 600

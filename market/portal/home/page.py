@@ -10,12 +10,12 @@ from flask.typing import ResponseReturnValue
 
 from market.households.household import Household
 from market.office.homes.order_status import OrderStatus
-from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import gettext, locale
 from market.portal.market_kind import asks_for_orders
 from market.portal.order_status import own_order_status
 from market.portal.people.access import sign_in_names
+from market.portal.responses import PageResponse, show
 
 bp = Blueprint("home", __name__)
 

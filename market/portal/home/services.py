@@ -24,12 +24,12 @@ from market.agents.grid.promises import AgentPromise
 from market.agents.grid.services import EventInvitation, note_skipped
 from market.households.household import Household
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.form_fields import KW, FormError, read_number
 from market.portal.formats import energy, money, power
 from market.portal.home.custody import custody_of
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.portal.signing import ContractCall
 from market.portal.today.pledges import event_time, named_pledge
 from network.client import Client, ClientError, Refused, list_all

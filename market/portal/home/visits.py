@@ -6,11 +6,11 @@ from typing import Final
 import msgspec
 from flask import Blueprint, Response, current_app, g, request
 
-from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.language import gettext
-from market.portal.people.accounts import OFFICE
-from market.portal.people.visits import Visit
+from market.portal.responses import PageResponse, show
+from market.users.user_accounts import OFFICE
+from market.users.visits import Visit
 
 bp = Blueprint("visits", __name__)
 

@@ -7,7 +7,6 @@ from babel.numbers import format_currency
 from flask import Blueprint, Response, abort
 
 from market.office.customers.lookup import sender_name
-from market.portal.answers import download
 from market.portal.context import own_household, the_portal
 from market.portal.formats import amount, clock, money
 from market.portal.language import gettext, language, locale
@@ -16,6 +15,7 @@ from market.portal.money.home_bills import BillLine, TradeKind, day_bill
 from market.portal.money.page import date_of_address, exact_energy, line_name, line_price, two_way_notes
 from market.portal.money.private_notes import private_notes
 from market.portal.money.trade_notes import bill_adjustment
+from market.portal.responses import download
 from market.units import NANO, WH_PER_KWH
 
 bp = Blueprint("bill_pdf", __name__)

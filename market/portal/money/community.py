@@ -15,11 +15,11 @@ from flask import Blueprint, abort, redirect, request, url_for
 
 from chaincode.metering.records import Sums, is_peer_to_peer
 from chaincode.metering.sharing import NANO_KWH_PER_WH, covered_nano_kwh, offers_wh
-from market.portal.answers import PageResponse, show
+from market.portal.chart_periods import PERIOD_DAYS, Period, asked_period, days_until
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import lacks_sharing
 from market.portal.money.home_bills import slot_figures
-from market.portal.periods import PERIOD_DAYS, Period, asked_period, days_until
+from market.portal.responses import PageResponse, show
 
 bp = Blueprint("community", __name__)
 

@@ -8,11 +8,11 @@ import numpy as np
 from market.billing.bills.itemised import ItemisedBills
 from market.billing.bills.key import BillingError
 from market.billing.index import stamp_of
-from market.billing.invoicing.corrected_prices import CorrectedPrices, PriceCorrection
+from market.corrections.amounts.corrected_prices import CorrectedPrices, PriceCorrection
+from market.corrections.marks.price_corrections import CORRECTIONS, read_corrections
 from market.office.customers.own_prices import HomePrices
 from market.portal.context import Portal
 from market.read_model.records import BillRecord
-from market.storage.price_corrections import CORRECTIONS, read_corrections
 from market.tariffs.tariff import NoPrice
 
 Corrections = tuple[PriceCorrection, ...]

@@ -7,11 +7,11 @@ from typing import Final
 import msgspec
 
 from market.households.household import Household
+from market.portal.chart_periods import Period, days_of
 from market.portal.context import Portal
 from market.portal.formats import clock, short_day
 from market.portal.money.home_bills import DayTotal, MonthBill, day_bill, shown_nano, with_rebate
 from market.portal.money.hourly_energy import HOUR_S
-from market.portal.periods import Period, days_of
 
 LABELS: Final = 8
 

@@ -16,10 +16,10 @@ from werkzeug.exceptions import NotFound
 
 from market.households.household import Household
 from market.households.readings import Source
-from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.money.home_bills import BillLine, DayBill, day_bill, month_bills, month_end, sum_up
 from market.portal.money.page import SHOWN_DAYS, date_of_address
+from market.portal.responses import PageResponse, show
 
 bp = Blueprint("history", __name__)
 

@@ -21,17 +21,17 @@ from msgspec.structs import replace
 from chaincode.api.records import encode
 from market.billing.bank.account import WORDS, AccountEntry, AccountStatement
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.documents import invoices_of
 from market.billing.invoicing.home_month import MAX_ROUNDING_NANO
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.slot_table import price_cell
 from market.billing.pdf.invoice_private_trades import total_with_purses_cents
+from market.corrections.amounts.differences import standing_of
 from market.office.bank.deposits import home_statement, is_deposit, read_deposits
 from market.office.documents.yearly_statements import yearly_statements
 from market.office.invoice_runs.changed_months import changed_months
 from market.portal import signing
-from market.portal.answers import PageResponse, download, show
+from market.portal.chart_periods import Period, asked_period
 from market.portal.context import own_household, the_portal
 from market.portal.formats import as_shown, exact_price, is_nothing, month_name, short_day
 from market.portal.gain import Gain
@@ -61,7 +61,7 @@ from market.portal.money.private_notes import private_notes
 from market.portal.money.savings import Savings, gain_in, saved_in, savings_of
 from market.portal.money.trade_notes import bill_adjustment
 from market.portal.people.access import sees_customer
-from market.portal.periods import Period, asked_period
+from market.portal.responses import PageResponse, download, show
 from market.read_model.records import AccountMovement, Fact, MovementKind
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from market.units import NANO, WH_PER_KWH

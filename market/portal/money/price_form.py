@@ -13,9 +13,9 @@ from market.portal.context import the_portal
 from market.portal.form_fields import CENTS, FormError, read_number
 from market.portal.formats import cents_unit
 from market.portal.language import gettext, translated
-from market.portal.money.stated_prices import MAX_ROWS, StatedPrices
 from market.tariffs.unit_slips import is_below_one_cent
 from market.typed_numbers import has_cent_unit
+from market.users.stated_prices import MAX_ROWS, StatedPrices
 
 MAX_CENTS: Final = 200
 FIRST_YEAR, LAST_YEAR = 2000, 2099

@@ -13,13 +13,13 @@ from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, che
 from market.billing.bills.split_proof import SplitProof, check_split_proof
 from market.billing.invoicing.documents import invoices_of
 from market.office.customers.lookup import tariff_choices
+from market.office.documents.bill_proofs import latest_invoice, prove_bills, prove_split
 from market.portal import signing
-from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, translated
 from market.portal.money.home_bills import DayTotal, month_bills, month_end
 from market.portal.money.page import date_of_address
-from market.storage.proofs import latest_invoice, prove_bills, prove_split
+from market.portal.responses import PageResponse, download, show
 from market.tariffs.errors import TariffError
 from network.client import ClientError
 from wattloom.logs import log

@@ -14,17 +14,17 @@ from chaincode.api import NotFound
 from chaincode.metering.records import PeriodRef
 from chaincode.metering.split_records import OfficialSplit, SplitBill, SplitBillRef
 from market.local_time import runs_of_days
-from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.form_fields import FormError
 from market.portal.language import locale
 from market.portal.money.price_form import price_label, save_prices
 from market.portal.money.shared_months import SHOWN_MONTHS, SharedMonth, shared_months
-from market.portal.money.stated_prices import COMMUNITY, StatedPrices
 from market.portal.money.surplus import SurplusLevel, surplus_by_hour
-from market.portal.people.accounts import OFFICE
+from market.portal.responses import PageResponse, show
 from market.storage.records.points import MeteringPoint
+from market.users.stated_prices import COMMUNITY, StatedPrices
+from market.users.user_accounts import OFFICE
 from network.client import Client, ClientError, Refused
 
 bp = Blueprint("shared", __name__)

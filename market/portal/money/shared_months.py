@@ -25,13 +25,13 @@ from market.meter_files.splits.points import PointDirection
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.split_bills import SplitPricing, kept_tariff
 from market.portal.context import Portal
-from market.portal.money.stated_prices import COMMUNITY, StatedPrices
+from market.readings.split_months import OwnValues, SplitMonth, assign_month, month_slots, point_days
 from market.storage.modes import split_months
-from market.storage.readings.split_months import OwnValues, SplitMonth, assign_month, month_slots, point_days
 from market.storage.records.points import UNKNOWN_MILLI_WH, PointKey, PointValues
 from market.tariffs.errors import TariffError
 from market.tariffs.invoice_lines import to_cents
 from market.tariffs.tariff import Tariff
+from market.users.stated_prices import COMMUNITY, StatedPrices
 
 SHOWN_MONTHS: Final = 18
 UNSTATED: Final = -1

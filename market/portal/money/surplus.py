@@ -11,7 +11,7 @@ from typing import Final
 import numpy as np
 
 from market.portal.context import Portal
-from market.storage.readings.split_months import month_slots
+from market.readings.split_months import month_slots
 from market.tariffs.times import Calendar
 
 HOURS: Final = 24

@@ -17,8 +17,8 @@ from market.portal.context import Portal
 from market.portal.formats import clock, month_name, weekday
 from market.portal.language import gettext
 from market.portal.market_kind import coming_change, coming_rule, order_terms
-from market.portal.notices.subscriptions import Subscription, Topic
 from market.portal.today.wording import SILENT_S
+from market.users.subscriptions import Subscription, Topic
 from wattloom import DAY_S
 
 FRESH_S: Final = 7 * DAY_S

@@ -7,15 +7,15 @@ import msgspec
 from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import PageResponse, show
+from market.office.mail import MailError, connected, send
 from market.portal.context import the_account, the_portal
 from market.portal.language import gettext, language
-from market.portal.notices.subscriptions import Subscription, Topic, new_code
 from market.portal.people.access import guests_too
-from market.portal.people.accounts import OFFICE
 from market.portal.people.passwords import require_password
-from market.storage.mail import MailError, connected, send
+from market.portal.responses import PageResponse, show
 from market.storage.settings import MAIL_ADDRESS, MailSettings
+from market.users.subscriptions import Subscription, Topic, new_code
+from market.users.user_accounts import OFFICE
 from wattloom.logs import log
 
 bp = Blueprint("notices", __name__)

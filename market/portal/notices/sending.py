@@ -6,13 +6,13 @@ from typing import Final
 
 from flask import Flask, url_for
 
+from market.office.mail import MailDeclined, NoMailServer, NotSent, connected, send
 from market.portal.context import Portal
 from market.portal.language import gettext
 from market.portal.notices.due import FRESH_S, due_notices
-from market.portal.notices.subscriptions import Subscription
 from market.portal.notices.voters import tell_voters
-from market.storage.mail import MailDeclined, NoMailServer, NotSent, connected, send
 from market.storage.settings import MailSettings
+from market.users.subscriptions import Subscription
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State
 from wattloom.logs import log

@@ -6,12 +6,12 @@ from typing import Literal
 import msgspec
 from flask import Flask, url_for
 
+from market.office.mail import MailError, NoMailServer, NotSent, connected, send
 from market.portal.console.ledger import read_ledger
 from market.portal.context import Portal
 from market.portal.language import gettext, translated
 from market.service.health.governance import Waiting, find_waiting
 from market.storage.heartbeat import file_of, read_note, write_note
-from market.storage.mail import MailError, NoMailServer, NotSent, connected, send
 from market.storage.settings import MailSettings
 from network.client import ClientError
 from wattloom.logs import log

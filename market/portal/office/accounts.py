@@ -13,9 +13,9 @@ from market.office.bank.accounts import join
 from market.office.bank.deposits import home_statement
 from market.office.customers.lookup import customer_of
 from market.office.customers.search import Searchable, SearchIndex, matching_homes
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
+from market.portal.responses import PageResponse, show
 from wattloom.messages import message_of
 
 bp = Blueprint("accounts", __name__)

@@ -7,7 +7,7 @@ from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
-from market.office.approval_requests.actions import (
+from market.office.approval_requests.guarded_actions import (
     BankAction,
     ChangedWeights,
     DocumentAction,
@@ -23,18 +23,18 @@ from market.office.approvals.service import ApprovalService, is_own, needs_two_m
 from market.office.changes.change_log import differences
 from market.office.customers.customer_cells import cells_of
 from market.office.customers.lookup import customer_of
-from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext
 from market.portal.office.message_words import answer_text
-from market.portal.people import permissions
 from market.portal.people.access import PermissionMissing
-from market.portal.people.accounts import Account, Role
 from market.portal.people.passwords import require_password
-from market.portal.people.users import PortalUser, confirm_colleague, may_confirm, portal_user
+from market.portal.responses import PageResponse, show
 from market.storage.records.change_log import FieldChange
+from market.users import permissions
+from market.users.user_accounts import Account, Role
+from market.users.user_list import PortalUser, confirm_colleague, may_confirm, portal_user
 
 bp = Blueprint("approvals", __name__)
 bp.add_app_template_global(has_amount)

@@ -15,8 +15,8 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bank.arrears import AGES, Arrears, MovementLine, lines_of
 from market.billing.bank.items import Receivables
-from market.billing.bank.reasons import reason_in_words
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.return_reasons import reason_in_words
+from market.billing.bank.waiting_payments import waiting_numbers
 from market.billing.bills.key import BillingError, InvoicesRefused
 from market.billing.invoicing.ranges import UnknownNumber, find_number, find_numbers, name_invoices
 from market.office.approval_requests.store import awaiting_approval
@@ -24,13 +24,13 @@ from market.office.approvals.service import GuardedBankDesk
 from market.office.bank.bank_files import as_bank
 from market.office.bank.service import BankService, BookingResult
 from market.office.customers.search import Searchable, select
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.formats import money
 from market.portal.language import locale, translated
 from market.portal.office.message_words import answer_text
 from market.portal.office.uploads import uploaded
 from market.portal.paging import page_of
+from market.portal.responses import PageResponse, show
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from wattloom.messages import message_of
 

@@ -10,7 +10,7 @@ from flask import Blueprint, Response, abort, redirect, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.bookkeeping import Export
-from market.billing.bank.orders import FILE, read_file
+from market.billing.bank.payment_orders import FILE, read_file
 from market.billing.bank.renewing import BankFile
 from market.billing.bank.summaries import files_to_hand_in
 from market.billing.bills.key import BillingError
@@ -21,13 +21,13 @@ from market.office.bank.bank_files import BankFilesState
 from market.office.bank.bookkeeping import export_month, tables_of
 from market.office.documents.invoice_list import sent_invoices
 from market.office.documents.yearly_statements import yearly_statements
-from market.portal import answers
-from market.portal.answers import PageResponse, download
+from market.portal import responses
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
 from market.portal.office.message_words import answer_text, faulty_field_name
+from market.portal.responses import PageResponse, download
 
 bp = Blueprint("bank_files", __name__)
 bp.add_app_template_global(faulty_field_name)
@@ -40,7 +40,7 @@ def bank_files() -> PageResponse[BankFilesState]:
     """Show the files for the bank, and the payments that are in none."""
     portal = the_portal()
     figures = office.state_of(portal.town, portal.records, portal.today(), say=answer_text)
-    return answers.show("bank_files.html", figures, remedies=_remedies())
+    return responses.show("bank_files.html", figures, remedies=_remedies())
 
 
 @bp.post("/office/bank-files")
@@ -113,7 +113,7 @@ def renew(name: str) -> ResponseReturnValue:
 @bp.get("/office/bookkeeping.json", endpoint="bookkeeping_as_json")
 def bookkeeping() -> PageResponse[Export]:
     """Show the export of a `month` for bookkeeping, such as 2026-05 or 2026; by default, last month."""
-    return answers.show("bookkeeping.html", _export())
+    return responses.show("bookkeeping.html", _export())
 
 
 @bp.get("/office/bookkeeping/<any(invoices, bank, sums):table>.csv")

@@ -13,13 +13,13 @@ from market.office.homes.meter_administration import (
     meter_rows,
     revoke_by_clerk,
 )
-from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.uploads import uploaded
 from market.portal.paging import page_of
-from market.storage.meter_enrolment import MeterRefused, manufacturers_of, meter_named
+from market.portal.responses import PageResponse, show
+from market.readings.meter_enrolment import MeterRefused, manufacturers_of, meter_named
 from market.storage.records.certified_meters import CertifiedMeter
 
 bp = Blueprint("meters", __name__)

@@ -11,7 +11,6 @@ from market.billing.invoicing.issued import DocumentKind
 from market.office.changes import change_notices
 from market.office.changes.changes_list import ChangesList, is_known, list_changes
 from market.office.customers import second_person
-from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
@@ -32,8 +31,9 @@ from market.portal.office.logged_prices import (
 from market.portal.office.mail_settings import security_names
 from market.portal.office.message_words import answer_text
 from market.portal.office.users import permission_words, role_name
-from market.portal.people.accounts import Role
+from market.portal.responses import PageResponse, download, show
 from market.storage.records.change_log import ChangeSubject, ChangeWay, LoggedChange, NoticeState
+from market.users.user_accounts import Role
 
 bp = Blueprint("changes", __name__)
 bp.add_app_template_global(logged_label)

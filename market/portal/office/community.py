@@ -12,11 +12,11 @@ from market.billing.pdf.logo import MAX_LOGO_BYTES, logo_of, logo_warnings
 from market.office.administration.community import community_cells, is_account_locked, save_community
 from market.office.cells import BadCells, CellProblem
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.price_words import faults_of
-from market.storage.own_prices import is_example
+from market.portal.responses import PageResponse, show
+from market.pricing.unmeant_prices import is_example
 from market.tariffs.errors import TariffError
 from wattloom.messages import Text, join_messages
 

@@ -21,12 +21,12 @@ from market.office.homes.importing import customer_columns, editable_home_column
 from market.office.homes.order_status import OrderStatus
 from market.office.homes.price_periods import PriceOutlook, PricePeriod
 from market.office.homes.search import HomeState, state_of
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import language
 from market.portal.office.importing import preview_or_apply, status_of, to_saved_home
 from market.portal.order_status import statuses_of
+from market.portal.responses import PageResponse, show
 from market.tariffs.tariff import TariffError
 
 bp = Blueprint("customer", __name__)

@@ -8,10 +8,10 @@ from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.invoicing.documents import invoices_of
+from market.billing.invoicing.invoice_terms import PERIOD_MONTHS
 from market.billing.invoicing.issued import DocumentKind, IssuedInvoice
 from market.billing.invoicing.numbering import InvoicesBusy
 from market.billing.invoicing.ranges import UnknownNumber, find_number
-from market.billing.invoicing.terms import PERIOD_MONTHS
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.documents.invoice_list import Listed, listed_of
 from market.office.invoice_runs.single_documents import (
@@ -22,11 +22,11 @@ from market.office.invoice_runs.single_documents import (
     cents_of,
     percent_of,
 )
-from market.portal.answers import PageResponse, show
 from market.portal.console.words import day_of_text
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext, translated
+from market.portal.responses import PageResponse, show
 
 bp = Blueprint("documents", __name__)
 bp.add_app_template_global(listed_of, "summary_of")

@@ -8,12 +8,12 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import NANO_PER_WH_OF_CENT
 from market.office.changes.change_log import log_action
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.form_fields import FormError
 from market.portal.money.price_form import save_prices
-from market.portal.money.stated_prices import COMMUNITY, StatedPrices
+from market.portal.responses import PageResponse, show
 from market.storage.records.change_log import ChangeSubject
+from market.users.stated_prices import COMMUNITY, StatedPrices
 
 bp = Blueprint("grid_fee", __name__)
 

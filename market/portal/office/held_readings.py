@@ -12,9 +12,9 @@ from market.office.homes.held_readings import (
     list_held,
     refuse,
 )
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
-from market.storage.readings.held import awaited_files
+from market.portal.responses import PageResponse, show
+from market.readings.held import awaited_files
 
 bp = Blueprint("held_readings", __name__)
 

@@ -12,19 +12,19 @@ from market.meter_files.reader_process import ReaderAway
 from market.meter_files.tables.code_pages import CODE_PAGES, UnclearEncoding
 from market.meter_files.tables.table import DataError
 from market.office.cells import CellProblem
+from market.office.current_day import market_now_s
 from market.office.customers.home_table import HEADINGS, MAX_ROWS, HomeTable, read_home_table
 from market.office.homes.importing import ImportResult, Remark, export_homes, import_homes, template
 from market.office.homes.roster import METERS
-from market.office.today import market_now_s
-from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language, translated
 from market.portal.office.uploads import LARGEST_MB, uploaded
-from market.portal.people.permissions import PRICES
 from market.portal.remedy_links import link_to
-from market.storage.readings.inbox import take_again
+from market.portal.responses import PageResponse, download, show
+from market.readings.inbox import take_again
+from market.users.permissions import PRICES
 from wattloom.messages import Message, Remedy, join_messages
 
 bp = Blueprint("importing", __name__)

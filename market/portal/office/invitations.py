@@ -7,11 +7,11 @@ import msgspec
 from flask import Blueprint, render_template, request
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import PageResponse, download, show
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import separator
 from market.portal.people.inviting import InvitationMethod, Inviting
+from market.portal.responses import PageResponse, download, show
 
 bp = Blueprint("invitations", __name__)
 

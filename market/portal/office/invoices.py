@@ -36,14 +36,14 @@ from market.office.invoice_runs.progress import Job, forget_preview, latest_job
 from market.office.invoice_runs.report import LAST_RUN, RunReport, last_run
 from market.office.invoice_runs.waiting_days import ask_for_bills, waiting_days
 from market.office.invoice_runs.year_end import year_end
-from market.portal import answers
-from market.portal.answers import PageResponse, download
+from market.portal import responses
 from market.portal.console.words import ConsoleError
 from market.portal.context import Portal, the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
 from market.portal.language import gettext
 from market.portal.paging import page_of
 from market.portal.people.access import may_open
+from market.portal.responses import PageResponse, download
 from market.storage.on_demand import is_asked, read_rounds
 
 bp = Blueprint("invoices", __name__)
@@ -109,7 +109,7 @@ def invoices() -> PageResponse[InvoicesPage]:
         listed=listed,
         payments=items if may_open("office.bank.show") else {},
     )
-    answer = answers.show(
+    answer = responses.show(
         "invoices.html",
         figures,
         billing_notes=rounds.messages or rounds.notes,

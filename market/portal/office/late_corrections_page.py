@@ -6,12 +6,12 @@ import msgspec
 from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.billing.invoicing.late_amounts import LateCorrection
+from market.corrections.amounts.late_amounts import LateCorrection
+from market.corrections.decisions.late_invoicing import choose, decision_on, matching, preview_of
 from market.office.approvals.service import GuardedDocumentDesk
-from market.office.invoice_runs.late_invoicing import choose, decision_on, matching, preview_of
 from market.office.invoice_runs.run import list_late_corrections
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
+from market.portal.responses import PageResponse, show
 
 bp = Blueprint("late_corrections", __name__)
 

@@ -23,7 +23,6 @@ from market.office.documents.by_post import PrintBatch
 from market.office.documents.dispatch import Dispatch
 from market.office.documents.mailing import PostRoom, document_name
 from market.office.invoice_runs.single_documents import DocumentRefused, cents_of
-from market.portal.answers import PageResponse, download, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_account, the_portal
 from market.portal.home.visits import CUSTOMER, note_visit, note_visits
@@ -31,6 +30,7 @@ from market.portal.language import gettext, translated
 from market.portal.office.bank import at_desk
 from market.portal.office.message_words import answer_text
 from market.portal.paging import page_of
+from market.portal.responses import PageResponse, download, show
 
 bp = Blueprint("letters", __name__)
 

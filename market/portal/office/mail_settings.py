@@ -20,12 +20,12 @@ from market.office.administration.mail_settings import (
 from market.office.cells import BadCells, CellProblem
 from market.office.documents.dispatch import Dispatch
 from market.office.homes.importing import Remark
-from market.portal.answers import PageResponse, show
+from market.office.mail import MailError, ascii_address, connected, send
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated, without_remedies
 from market.portal.people.access import may_open
-from market.storage.mail import MailError, ascii_address, connected, send
+from market.portal.responses import PageResponse, show
 from wattloom.messages import message_of
 
 bp = Blueprint("mail_settings", __name__)

@@ -22,11 +22,11 @@ from market.office.homes.member_forms import (
     point_choices,
     removing_rows,
 )
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.customer import opened_home, typed_cells
 from market.portal.office.importing import preview_or_apply, status_of, to_saved_home
+from market.portal.responses import PageResponse, show
 from market.storage.records.points import MeteringPoint
 
 bp = Blueprint("members", __name__)

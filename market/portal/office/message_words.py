@@ -7,8 +7,8 @@ from flask import request
 
 from market.billing.invoicing.meter_shares import NOBODY_PAYS
 from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
+from market.corrections.decisions.late_invoicing import NO_READINGS
 from market.office.invoice_runs import split_bills
-from market.office.invoice_runs.late_invoicing import NO_READINGS
 from market.office.invoice_runs.months import HELD_FOR_CLERK
 from market.portal.customer_names import with_customers
 from market.portal.language import gettext, translated

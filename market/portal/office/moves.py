@@ -14,14 +14,14 @@ from market.office.customers.tariff_cells import CHOICE_FIELDS, tariff_cells
 from market.office.homes import moves
 from market.office.homes.moves import ChangeResult, MeterChange, Move, Tenancy, next_tenant, tenancy_of
 from market.office.homes.roster import ImportRoster
-from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.importing import column_name
 from market.portal.people.access import sees_customer
-from market.portal.people.permissions import PRICES
+from market.portal.responses import PageResponse, show
 from market.storage.refusals import ChangeRefused
+from market.users.permissions import PRICES
 
 bp = Blueprint("moves", __name__)
 

@@ -10,9 +10,9 @@ from market.billing.invoicing.meter_weights import MeterWeights, read_weights, w
 from market.households.household import Household
 from market.office.cells import BadCells
 from market.office.homes.other_meters import first_month, save_weights, weight_cell
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.office.price_words import as_typed, faults_of
+from market.portal.responses import PageResponse, show
 
 bp = Blueprint("other_meters", __name__)
 

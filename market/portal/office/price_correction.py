@@ -7,27 +7,27 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.corrected_prices import PriceCorrection
-from market.office.cells import BadCells
-from market.office.invoice_runs.report import RunReport
-from market.office.prices.correction_effect import correction_effect
-from market.office.prices.example_prices import decide
-from market.office.prices.price_corrections import (
+from market.corrections.amounts.corrected_prices import PriceCorrection
+from market.corrections.decisions.correcting_prices import (
     BilledPrice,
     billed_prices,
     last_final_day,
     plan_correction,
     save_correction,
 )
-from market.portal.answers import PageResponse, show
+from market.corrections.decisions.correction_effect import correction_effect
+from market.corrections.marks.price_corrections import read_corrections
+from market.office.cells import BadCells
+from market.office.invoice_runs.report import RunReport
+from market.office.prices.example_prices import decide
 from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.approvals import approval_desk
 from market.portal.office.price_words import faults_of
 from market.portal.people.access import may_open
-from market.storage.example_decisions import read_example_decisions
-from market.storage.price_corrections import read_corrections
+from market.portal.responses import PageResponse, show
+from market.pricing.example_decisions import read_example_decisions
 from market.tariffs.errors import TariffError
 
 bp = Blueprint("price_correction", __name__)

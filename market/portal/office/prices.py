@@ -29,13 +29,13 @@ from market.office.prices.editing import (
 from market.office.prices.price_doubts import may_lack_suppliers_vat
 from market.office.prices.price_kinds import is_for_all
 from market.office.prices.tariff_preview import narrowing_in
-from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.office.price_words import TEMPLATE_GLOBALS, as_typed, faults_of, form_cells
-from market.storage.own_prices import is_example
+from market.portal.responses import PageResponse, show
+from market.pricing.unmeant_prices import is_example
 from market.tariffs.choices import chosen
 from market.tariffs.errors import TariffError
 from market.tariffs.marketable import times_without_gain

@@ -8,7 +8,6 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office.changes.change_log import log_action, log_readings, log_upload
-from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import Portal, the_author, the_portal
 from market.portal.language import gettext
@@ -16,14 +15,15 @@ from market.portal.office.split import import_split
 from market.portal.office.split_upload import clerks_word
 from market.portal.office.uploads import LARGEST_MB, Upload, uploaded
 from market.portal.people.access import may_open
-from market.storage.readings.answers import UploadAnswers
-from market.storage.readings.file_import import ImportedFile
-from market.storage.readings.held import unread_files
-from market.storage.readings.inbox import dismiss_note, file_notes, hand_in
-from market.storage.readings.notes import MAX_MESSAGES
-from market.storage.readings.provisional import ProvisionalDays, provisional_days
-from market.storage.readings.replacing import ClerksWord, digest_of
-from market.storage.readings.silent_meters import SilentMeter, silent_meters
+from market.portal.responses import PageResponse, show
+from market.readings.file_import import ImportedFile
+from market.readings.file_questions import UploadAnswers
+from market.readings.held import unread_files
+from market.readings.inbox import dismiss_note, file_notes, hand_in
+from market.readings.notes import MAX_MESSAGES
+from market.readings.provisional import ProvisionalDays, provisional_days
+from market.readings.replacing import ClerksWord, digest_of
+from market.readings.silent_meters import SilentMeter, silent_meters
 from market.storage.records.change_log import ChangeSubject
 from wattloom.messages import Message
 

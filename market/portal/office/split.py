@@ -6,11 +6,11 @@ import msgspec
 from flask import Blueprint, redirect, render_template, url_for
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.office.split_upload import LARGEST_SPLIT_MB, SplitUpload, latest_upload, take_upload
 from market.portal.people.access import may_open
-from market.storage.readings.split_months import MonthQuality, month_qualities
+from market.portal.responses import PageResponse, show
+from market.readings.split_months import MonthQuality, month_qualities
 
 bp = Blueprint("split", __name__)
 

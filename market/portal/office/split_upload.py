@@ -28,9 +28,9 @@ from market.portal.console.words import ConsoleError
 from market.portal.context import Portal, the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.uploads import LARGEST_MB, safe_name, too_large
+from market.readings.inbox import hand_in
+from market.readings.replacing import ClerksWord, InvoicedChange
 from market.storage.folder import Town
-from market.storage.readings.inbox import hand_in
-from market.storage.readings.replacing import ClerksWord, InvoicedChange
 from market.storage.records.change_log import ChangeAuthor
 from wattloom import DAY_S
 from wattloom.health import is_foreseen, reason_of

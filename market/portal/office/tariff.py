@@ -13,9 +13,9 @@ from market.office.invoice_runs.tariff_entry import read_next
 from market.office.prices.editing import PriceChange, clerks_form, clerks_text, price_changes
 from market.office.prices.tariff_preview import enter_tariff
 from market.office.prices.tariff_text import parse_tariff
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_author, the_portal
 from market.portal.office.price_words import faults_of, form_cells
+from market.portal.responses import PageResponse, show
 from market.tariffs.errors import TariffError
 from market.tariffs.files import published_names, tariff_file
 from wattloom.form import FieldError, read_text

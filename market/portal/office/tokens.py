@@ -8,14 +8,14 @@ from flask import Blueprint, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.office.changes.change_log import log_action
-from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext
 from market.portal.office.users import chosen_permissions
 from market.portal.people.passwords import require_password
-from market.portal.people.permissions import Permission
-from market.portal.people.tokens import ApiToken
+from market.portal.responses import PageResponse, show
 from market.storage.records.change_log import ChangeSubject
+from market.users.permissions import Permission
+from market.users.tokens import ApiToken
 from wattloom import DAY_S
 
 bp = Blueprint("tokens", __name__)

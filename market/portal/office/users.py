@@ -9,23 +9,16 @@ from flask.typing import ResponseReturnValue
 
 from market.office.cells import spelled_out
 from market.office.changes.change_log import log_invitations
-from market.portal.answers import PageResponse, show
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_author, the_portal
 from market.portal.language import gettext, translated
 from market.portal.office.approvals import require_confirmed
-from market.portal.people.accounts import Account, AccountError, Role
 from market.portal.people.inviting import end_misaddressed
 from market.portal.people.passwords import require_password
-from market.portal.people.permissions import Need, Permission, in_order
-from market.portal.people.users import (
-    Users,
-    keeps_keys,
-    log_permissions,
-    log_removal,
-    log_withdrawal,
-    users_of,
-)
+from market.portal.responses import PageResponse, show
+from market.users.permissions import Need, Permission, in_order
+from market.users.user_accounts import Account, AccountError, Role
+from market.users.user_list import Users, keeps_keys, log_permissions, log_removal, log_withdrawal, users_of
 
 bp = Blueprint("users", __name__)
 bp.add_app_template_global(spelled_out)

@@ -14,10 +14,10 @@ from werkzeug.exceptions import Forbidden
 from market.portal.context import the_account, the_portal
 from market.portal.cross_site import READING, keep_other_sites_out
 from market.portal.language import gettext
-from market.portal.people.accounts import OFFICE, Account, Role
 from market.portal.people.passwords import is_confirmed_by_provider, remember_device
-from market.portal.people.permissions import ALL_RIGHTS, CUSTOMER_DATA, Need, need_of
 from market.portal.people.unsent import clear_session, keep_form
+from market.users.permissions import ALL_RIGHTS, CUSTOMER_DATA, Need, need_of
+from market.users.user_accounts import OFFICE, Account, Role
 from wattloom import DAY_S
 
 View = TypeVar("View", bound=Callable[..., ResponseReturnValue])

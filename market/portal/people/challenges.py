@@ -5,7 +5,7 @@ from typing import Final
 
 from flask import Response, request, session
 
-from market.portal.people.passkeys import VALID_S, Site, new_challenge
+from market.users.passkeys import VALID_S, Site, new_challenge
 
 KEY: Final = "challenge"
 

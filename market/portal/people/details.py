@@ -14,18 +14,18 @@ from market.billing.customers import Customer, Mandate
 from market.office.approvals import own_details
 from market.office.customers.lookup import customer_of, customers_in_file
 from market.office.homes.importing import ImportResult
-from market.portal.answers import PageResponse, show
+from market.office.mail import MailError
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.form_fields import FormError
 from market.portal.form_results import refuse_in_form
 from market.portal.language import gettext, translated
 from market.portal.notices.page import send_link
-from market.portal.notices.subscriptions import CONFIRM_WITHIN_S
 from market.portal.office.importing import column_name
-from market.portal.people.accounts import Role
 from market.portal.people.passwords import require_password
-from market.storage.mail import MailError
+from market.portal.responses import PageResponse, show
 from market.storage.records.change_log import ChangeSubject, LoggedChange
+from market.users.subscriptions import CONFIRM_WITHIN_S
+from market.users.user_accounts import Role
 from wattloom.logs import log
 
 bp = Blueprint("details", __name__)

@@ -10,14 +10,14 @@ from flask.typing import ResponseReturnValue
 from market.households.consent import Purpose
 from market.office.homes.order_status import OrderStatus
 from market.office.homes.search import FoundHome, HomeState, describe_homes, find_homes
-from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.context import the_portal
 from market.portal.office.message_words import answer_text
 from market.portal.order_status import statuses_of
 from market.portal.paging import page_of
 from market.portal.people.access import guests_too, look_at, require_office, sees_customer
-from market.portal.people.visits import Visit
+from market.portal.responses import PageResponse, show
+from market.users.visits import Visit
 
 bp = Blueprint("homes", __name__)
 bp.before_request(require_office)

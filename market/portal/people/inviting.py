@@ -25,14 +25,14 @@ from market.office.customers.customer_cells import cells_of
 from market.office.customers.home_table import write_table
 from market.office.customers.lookup import customers_in_file, homes_customers
 from market.office.homes.search import HomeState, state_of
+from market.office.mail import MAX_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.portal.language import PORTAL
-from market.portal.people.accounts import INVITED_S, Accounts, Role
 from market.storage.folder import Town
-from market.storage.mail import MAX_UNANSWERED, MailError, MailRefused, NoMailServer, NotSent, connected, send
 from market.storage.records import Records
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject, LoggedChange
 from market.storage.settings import MAIL_ADDRESS, MailSettings
 from market.translation import translate
+from market.users.user_accounts import INVITED_S, Accounts, Role
 from wattloom.messages import Message, Text, message_of
 from wattloom.processes import check_stop
 

@@ -19,13 +19,13 @@ from market.portal.home.consent import (
 from market.portal.language import gettext, translated
 from market.portal.market_kind import asks_for_orders
 from market.portal.people.access import current_account, first_page, guests_too, public, start_session
-from market.portal.people.accounts import Account, AccountError, AccountInvitation, Role, plain_name
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.inviting import end_misaddressed
-from market.portal.people.passkeys import ask
 from market.portal.people.passwords import may_try, may_try_code, network_may_try
 from market.portal.people.sign_outs import ASKS_AGAIN, save_sign_out
 from market.portal.people.unsent import clear_session
+from market.users.passkeys import ask
+from market.users.user_accounts import Account, AccountError, AccountInvitation, Role, plain_name
 
 bp = Blueprint("sign_in", __name__)
 

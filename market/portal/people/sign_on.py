@@ -31,14 +31,14 @@ from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.people.access import first_page, public, start_session
 from market.portal.people.passwords import AUTHENTICATED_S, CONFIRMED_FOR_S
-from market.portal.people.permissions import Permission, in_order
 from market.portal.people.sign_in import wanted_page
 from market.portal.people.sign_outs import ASKS_AGAIN, last_sign_out_s
 from market.portal.people.throttle import Throttle, network_of
-from market.portal.people.users import log_permissions
 from market.storage.folder import Town
 from market.storage.portal_settings import SignOnSettings
 from market.storage.records.change_log import ChangeAuthor, ChangeWay
+from market.users.permissions import Permission, in_order
+from market.users.user_list import log_permissions
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 

@@ -11,11 +11,11 @@ from market.office.administration.community import community_cells, save_communi
 from market.office.cells import BadCells, CellProblem, Cells, noting, spelled_out
 from market.office.changes.change_log import log_console_account
 from market.office.prices.editing import save_prices
-from market.portal.people.accounts import AccountError, Accounts, Role, plain_name
 from market.storage.countries import COUNTRIES, CountryProfile
 from market.storage.folder import Town
 from market.storage.new_market import drafting, first_settings, write_example_prices
 from market.storage.records.change_log import ChangeAuthor, ChangeWay
+from market.users.user_accounts import AccountError, Accounts, Role, plain_name
 
 
 class CommunityKind(NamedTuple):

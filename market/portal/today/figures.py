@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from market.agents.month_peak import MonthPeak
 from market.households.kinds import LOADS, DeviceKind, loads_w
+from market.portal.chart_periods import Period
 from market.portal.gain import Gain
-from market.portal.periods import Period
 from market.portal.today.ahead import Ahead
 from market.portal.today.battery import BatteryNow
 from market.portal.today.car import Car

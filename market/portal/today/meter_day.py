@@ -8,8 +8,8 @@ from market.households.readings import Source, metered
 from market.portal.context import Portal
 from market.portal.today.energy import totals_of
 from market.portal.today.figures import MeterDay
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.incomplete_days import load_incomplete_days
+from market.readings.day_readings import readings_of
+from market.readings.incomplete_days import load_incomplete_days
 
 LATEST_DAYS: Final = 7
 """Maximum age of the day that is shown, days."""

@@ -3,13 +3,13 @@
 from flask import Blueprint, Response, abort, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import PageResponse, show
+from market.portal.chart_periods import asked_period
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.cross_site import READING
 from market.portal.form_fields import FormError
 from market.portal.language import language
 from market.portal.people.access import first_page
-from market.portal.periods import asked_period
+from market.portal.responses import PageResponse, show
 from market.portal.today.car import read_wish
 from market.portal.today.figures import TodayPage
 from market.portal.today.hosted import hosted_day

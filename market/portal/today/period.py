@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
-from market.portal.periods import asked_period, days_of
+from market.portal.chart_periods import asked_period, days_of
 from market.portal.today.energy import DayEnergy, energy_by_day
 from market.portal.today.figures import TodayPage
 

@@ -14,7 +14,7 @@ from market.portal.context import Portal
 from market.portal.formats import as_cents
 from market.portal.trading.desk_figures import DeskSite, the_site
 from market.portal.trading.desk_wording import decimals
-from market.portal.trading.outlook import fair_price, sharing_during, spare_wh
+from market.portal.trading.trade_estimate import fair_price, sharing_during, spare_wh
 from market.service.private_trading import desk_of
 from market.units import WH_PER_KWH
 

@@ -24,13 +24,12 @@ from flask import (
 )
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import PageResponse, show
 from market.portal.console.voting import CERTIFIES
 from market.portal.context import Portal, the_portal
 from market.portal.form_results import is_navigation
 from market.portal.people.access import current_account, public, start_session
-from market.portal.people.accounts import Account, Role
 from market.portal.people.sign_in import wanted_page
+from market.portal.responses import PageResponse, show
 from market.portal.tour.offer import prefill_offer
 from market.portal.tour.picture import (
     SHOWN_BLOCKS,
@@ -43,6 +42,7 @@ from market.portal.tour.skips import bill_of_last_trade, next_session_or_bill
 from market.portal.tour.steps import EARLY_PAGES, CooledDay, Milestone, TourLink, TourStep, tour_steps
 from market.portal.tour.takeover import take_over_on_first_trade
 from market.storage.agenda import Event
+from market.users.user_accounts import Account, Role
 from wattloom.ports import is_loopback
 
 bp = Blueprint("tour", __name__)

@@ -6,7 +6,8 @@ from typing import Final
 from market.agents.private.trade import TradeStage
 from market.portal.context import Portal
 from market.service.private_trading import desk_of
-from market.storage.agenda import Duty, Event, agenda
+from market.service.schedule import agenda
+from market.storage.agenda import Duty, Event
 from wattloom import DAY_S
 
 NOT_AGREED: Final = (TradeStage.YOUR_TURN, TradeStage.DECLINED, TradeStage.WITHDRAWN, TradeStage.EXPIRED)

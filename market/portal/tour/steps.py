@@ -8,7 +8,7 @@ import msgspec
 
 from market.portal.formats import money, weekday
 from market.portal.language import gettext, lacks_sharing
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 
 LOAD_TEST: Final = "wattloom loadtest run orders"
 

@@ -15,10 +15,10 @@ from identity import files
 from market.agents.private.surplus import coming_exposures
 from market.portal import signing
 from market.portal.context import Portal, the_portal
-from market.portal.people.accounts import Role
 from market.portal.trading.coming import exposures_of
 from market.service.private_trading import desk_of
 from market.storage.folder import Town
+from market.users.user_accounts import Role
 from network.client import ClientError, Refused
 
 FOLDER: Final = "visited-homes"

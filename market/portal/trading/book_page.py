@@ -6,9 +6,9 @@ import msgspec
 from flask import Blueprint, abort, request
 
 from chaincode.auction.records import KEPT_DAYS
-from market.portal.answers import PageResponse, show
+from market.portal.chart_periods import Period, asked_period
 from market.portal.context import Portal, the_portal
-from market.portal.periods import Period, asked_period
+from market.portal.responses import PageResponse, show
 from market.portal.trading.books import SLOTS
 from market.portal.trading.depth import BookState, SlotBook, cleared_books, last_traded_book, slot_book
 from market.portal.trading.price_days import DayPrices, price_days

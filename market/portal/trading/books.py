@@ -18,9 +18,9 @@ from market.portal.market_kind import is_peer_to_peer_on
 from market.portal.signing import reader_of
 from market.portal.trading.depth import BookState, cleared_books, slot_book
 from market.portal.trading.expected_price import leading_limits, same_time_books, stated_prices
-from market.portal.trading.placed import Placed
 from market.portal.trading.sharing import sharing_estimates
-from market.storage.order_books import find_misfit
+from market.service.order_books import find_misfit
+from market.users.placed_orders import Placed
 from network.client import Client, ClientError, Refused
 from wattloom import DAY_S
 

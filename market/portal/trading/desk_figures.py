@@ -12,15 +12,15 @@ from chaincode.auction.records import Exposure
 from chaincode.escrow.offers import PublicOffer
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.private.desk import PrivateTradeStore
-from market.agents.private.letters import is_unconfirmed
 from market.agents.private.purses import purse_for
 from market.agents.private.trade import Obstacle, StoredTrade, TradeStage
+from market.agents.private.trade_messages import is_unconfirmed
 from market.agents.store import Store
 from market.households.household import Household
 from market.local_time import SlotCalendar
 from market.negotiation.terms import Side
 from market.portal.trading.listed_offers import ListedOffer, OwnOffer, listed_offers, own_offers
-from market.smart_meter.reports import Readiness
+from market.smart_meter.receipt_messages import Readiness
 from market.tariffs.errors import NoPrice
 from market.tariffs.private_energy import PrivateSlot, Shortfall
 from market.tariffs.tariff import Tariff

@@ -14,7 +14,7 @@ from market.portal.formats import cent_name, money
 from market.portal.language import gettext
 from market.portal.trading import desk_wording
 from market.portal.trading.desk_figures import MINUTES, DeskSite
-from market.portal.trading.outlook import beyond_demand, beyond_surplus, sharing_during
+from market.portal.trading.trade_estimate import beyond_demand, beyond_surplus, sharing_during
 from market.units import WH_PER_KWH
 
 

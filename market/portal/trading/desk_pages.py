@@ -17,9 +17,9 @@ from market.agents.private.desk import MAX_PUBLIC_OFFERS, OfferExceeded
 from market.agents.private.trade import NAME_LETTERS, StoredTrade, TradeStage, terms_of
 from market.negotiation.errors import BadAddress, MessageRefused, TooManyMessages, TooManyNegotiations
 from market.negotiation.terms import Side
-from market.portal.answers import PageResponse, show
 from market.portal.form_fields import FormError
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.portal.trading import desk_wording
 from market.portal.trading.desk_figures import (
     DeskSite,
@@ -39,7 +39,12 @@ from market.portal.trading.desk_forms import (
 )
 from market.portal.trading.desk_limits import LimitsPage, limits_page, read_limits
 from market.portal.trading.listed_offers import ListedOffer
-from market.portal.trading.outlook import beyond_demand, beyond_surplus, delivery_outlooks, sharing_during
+from market.portal.trading.trade_estimate import (
+    beyond_demand,
+    beyond_surplus,
+    delivery_outlooks,
+    sharing_during,
+)
 
 bp = Blueprint("desk", __name__, url_prefix="/market/private")
 

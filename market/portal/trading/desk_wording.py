@@ -30,7 +30,7 @@ from market.portal.trading.desk_figures import (
     TradeFigures,
 )
 from market.portal.trading.listed_offers import ListedOffer, OfferStage, OwnOffer
-from market.smart_meter.reports import Readiness, ReceiptState
+from market.smart_meter.receipt_messages import Readiness, ReceiptState
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from market.units import NANO, WH_PER_KWH
 

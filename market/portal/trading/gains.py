@@ -16,8 +16,8 @@ from market.portal.context import the_portal
 from market.portal.real_prices import real_gain_nano_per_wh, with_vat
 from market.portal.trading.desk_figures import DeskSite
 from market.portal.trading.expected_price import expected_clearing_price
-from market.portal.trading.outlook import needed_wh, sharing_during, spare_wh
 from market.portal.trading.recent_terms import recent_terms
+from market.portal.trading.trade_estimate import needed_wh, sharing_during, spare_wh
 
 
 class TradeGain(msgspec.Struct, frozen=True, kw_only=True):

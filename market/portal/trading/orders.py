@@ -8,13 +8,13 @@ from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from market.households.household import Household
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.form_fields import FormError, read_price
 from market.portal.formats import clock, kwh_price
 from market.portal.language import gettext
 from market.portal.money.page import exact_energy
 from market.portal.real_prices import with_vat
+from market.portal.responses import PageResponse, show
 from market.portal.trading import order_forms
 from market.portal.trading.books import (
     SHOWN_S,
@@ -30,10 +30,10 @@ from market.portal.trading.books import (
 )
 from market.portal.trading.order_forms import Draft
 from market.portal.trading.page import render_market
-from market.portal.trading.placed import Placed
 from market.portal.trading.trades_page import render_trades
-from market.storage.order_books import find_misfit
+from market.service.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
+from market.users.placed_orders import Placed
 from network.client import ClientError, Refused
 
 bp = Blueprint("orders", __name__)

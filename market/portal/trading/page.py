@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.households.consent import Purpose
 from market.households.household import Household
-from market.portal.answers import PageResponse, show
+from market.portal.chart_periods import Period, asked_period
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.periods import Period, asked_period
+from market.portal.responses import PageResponse, show
 from market.portal.today.ahead import Ahead
 from market.portal.today.energy import energy_by_day, sum_of_days
 from market.portal.today.hosted import hosted_day

@@ -7,8 +7,8 @@ from datetime import date
 
 import msgspec
 
+from market.portal.chart_periods import Period, days_of
 from market.portal.context import Portal
-from market.portal.periods import Period, days_of
 from market.portal.trading.depth import cleared_books
 from market.read_model.records import BookRecord
 from market.tariffs.tariff import SlotPrices, TariffError

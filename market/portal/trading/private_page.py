@@ -7,13 +7,13 @@ from flask.typing import ResponseReturnValue
 from chaincode.api import AlreadyExists
 from chaincode.escrow.statements import purpose_of
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import FormError
 from market.portal.formats import money
 from market.portal.home import custody
 from market.portal.language import gettext
 from market.portal.people.passwords import require_password
+from market.portal.responses import PageResponse, show
 from market.portal.signing import ContractCall
 from market.portal.trading.desk_figures import SITE, the_site
 from market.portal.trading.private_trades import PrivateTrades, asked_order, portal_site, private_figures

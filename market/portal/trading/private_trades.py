@@ -22,17 +22,17 @@ from market.portal import signing
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.home import custody
 from market.portal.money.home_bills import private_slots_in
-from market.portal.people.accounts import Role
 from market.portal.signing import reader_of
 from market.portal.trading.coming import exposures_of
 from market.portal.trading.desk_figures import DeskFigures, DeskSite, delivered_wh_of, desk_figures
 from market.portal.trading.listed_offers import fair_choice
 from market.portal.trading.sharing import sharing_estimates
+from market.readings.meter_enrolment import certified_meter
 from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of, trading_facts
-from market.storage.meter_enrolment import certified_meter
 from market.storage.own_servers import hold_node_path
 from market.tariffs.private_energy import PrivateSlot
+from market.users.user_accounts import Role
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log

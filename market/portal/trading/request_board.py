@@ -15,7 +15,7 @@ from market.portal.signing import reader_of
 from market.portal.trading.books import SHOWN_ORDERS, SHOWN_S, ledger_now_s, open_slots
 from market.portal.trading.coming import coming_slots
 from market.portal.trading.sharing import sharing_estimates
-from market.storage.order_books import find_misfit
+from market.service.order_books import find_misfit
 from network.client import Client, ClientError, list_all
 
 EXTRA_WAIT_S: Final = 2_700

@@ -11,18 +11,18 @@ from chaincode.api import Record
 from chaincode.auction.messages import OfferRef, PlaceOffer, RequestEnergy, RequestRef
 from chaincode.auction.records import Offer, Request, RequestStatus, Side
 from market.portal import signing
-from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.form_fields import FormError, read_price
 from market.portal.formats import cent_price
 from market.portal.language import gettext
+from market.portal.responses import PageResponse, show
 from market.portal.trading import order_forms
 from market.portal.trading.books import ledger_now_s, open_slots
 from market.portal.trading.desk_wording import decimals
 from market.portal.trading.page import render_market
 from market.portal.trading.request_board import RequestBoard, offers_s, request_board
 from market.portal.trading.trades_page import render_trades
-from market.storage.order_books import find_misfit
+from market.service.order_books import find_misfit
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 

@@ -11,12 +11,12 @@ from chaincode.auction.records import Order
 from market.billing.invoicing.trade_figures import TradeTotals
 from market.households.household import Household
 from market.negotiation.terms import Side
-from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.money.home_bills import trade_totals, trading_gains_nano, trading_results, vat_rates
 from market.portal.money.trade_notes import Adjustment, adjustment_of
 from market.portal.money.trading_result import TradingResult
 from market.portal.real_prices import private_price, with_vat
+from market.portal.responses import PageResponse, show
 from market.portal.trading.books import SHOWN_S, OpenBook, OpenBooks, OwnOrder, open_books
 from market.portal.trading.desk_figures import DeskSite, TradeFigures, the_site
 from market.portal.trading.private_trades import DeclaredTrade, PrivateTrades, private_figures

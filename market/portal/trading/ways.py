@@ -13,8 +13,8 @@ from market.portal.trading.depth import SlotBook
 from market.portal.trading.desk_figures import DeskSite
 from market.portal.trading.gains import SlotOutlook, TradeGain, gain_against
 from market.portal.trading.listed_offers import ListedOffer
-from market.portal.trading.outlook import beyond_demand, fair_price, sharing_during
 from market.portal.trading.request_board import NeighbourRequest
+from market.portal.trading.trade_estimate import beyond_demand, fair_price, sharing_during
 from market.read_model.records import BookRecord
 
 SMALLEST_GAIN_NANO: Final = 500_000

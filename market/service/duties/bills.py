@@ -30,6 +30,7 @@ from market.households.household import Household
 from market.households.readings import Reading
 from market.meter_files.curves.quality import Quality
 from market.office.customers.lookup import tariff_choices
+from market.readings.day_readings import readings_of
 from market.service.duties.billed_peaks import save_billed_peaks
 from market.service.duties.community_day import keep_community_day
 from market.service.duties.late_days import closes_s, open_late, reopen
@@ -42,8 +43,7 @@ from market.service.health.moment import some_of
 from market.service.market import Market
 from market.storage.agenda import DONE, INCOMPLETE, DutyResult, NoteKind
 from market.storage.key_faults import UNREADABLE_KEY
-from market.storage.periods import LATE_DAYS
-from market.storage.readings.day_readings import readings_of
+from market.storage.meter_periods import LATE_DAYS
 from market.units import NANO
 from network.client import Refused, list_all_async, whole
 from wattloom.messages import Message, Text, figure, join_messages, joined

@@ -6,13 +6,13 @@ Other changes wait for the next morning, because sums that differ by one home re
 import asyncio
 
 from market.local_time import local_time
+from market.readings.inbox import import_inbox
+from market.readings.incomplete_days import completed_days, load_incomplete_days, save_incomplete_days
 from market.service.duties.joint_sharing import offer_complete_days
 from market.service.duties.morning import Morning, apply_signed_readings, bill_days, read_private_trades
 from market.service.market import Market
 from market.storage.agenda import Duty, DutyResult, Event
-from market.storage.readings.inbox import import_inbox
-from market.storage.readings.incomplete_days import completed_days, load_incomplete_days, save_incomplete_days
-from market.storage.records.journal import Entry
+from market.storage.records.duty_journal import Entry
 from wattloom.messages import Message, Text, message_of, messages_in
 
 

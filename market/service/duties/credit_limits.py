@@ -12,12 +12,12 @@ from chaincode.accounts.records import CreditLimit
 from identity import files
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.key import BillingError
+from market.billing.invoicing.invoice_terms import PERIOD_MONTHS, read_terms
 from market.billing.invoicing.numbering import state_format
-from market.billing.invoicing.terms import PERIOD_MONTHS, read_terms
 from market.office.customers.own_prices import HomePrices
+from market.office.issuing_limit import fit_own_limit
 from market.service.market import Market
 from market.storage.agenda import AHEAD, DutyResult
-from market.storage.issuing_limit import fit_own_limit
 from market.units import NANO
 from network.client import Refused
 from wattloom import DAY_S

@@ -16,7 +16,7 @@ import yaml
 from identity import files
 from market import inventory
 from market.billing.bank.items import open_items
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.waiting_payments import waiting_numbers
 from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
 from market.billing.invoicing.months import months_later
 from market.households.household import Household
@@ -25,11 +25,11 @@ from market.office.changes.change_log import SERVICE
 from market.office.customers.lookup import CUSTOMERS, customer_of
 from market.office.invoice_runs.drafts import forget_drafts
 from market.office.invoice_runs.report import last_change, last_run
+from market.readings.inbox import HOMES
 from market.service.duties.private_trades import declared_trades
 from market.service.private_trading import desk_of
 from market.storage.folder import Town
 from market.storage.modes import MONTHS
-from market.storage.readings.inbox import HOMES
 from market.storage.records import Records
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, read_text

@@ -22,10 +22,10 @@ from market.service.duties.order_batches import delegated_mandates, send_batches
 from market.service.duties.orders import with_left_out
 from market.service.duties.registration import gather
 from market.service.market import Market
+from market.service.order_books import ask_misfit
 from market.service.private_trading import desk_of
 from market.storage.agenda import INCOMPLETE, DutyResult
 from market.storage.clock import LedgerClock, LiveClock
-from market.storage.order_books import ask_misfit
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log

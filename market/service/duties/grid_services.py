@@ -25,16 +25,16 @@ from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed
 from market.endpoint import LedgerClient
 from market.grid.baselines import OLDEST_DAYS, Baseline, digest_of, make_baseline, own_baseline
+from market.grid.delivery_proofs import make_proof
 from market.grid.operator import GridError, list_events, list_promises, read_board, read_event, read_rules
-from market.grid.proofs import make_proof
 from market.households.household import Household
 from market.local_time import local_time
 from market.meter_files.curves.quality import Quality
+from market.readings.day_readings import readings_of
 from market.service.market import Market
 from market.service.outages import note_absence
 from market.storage.agenda import AHEAD, INCOMPLETE, DutyResult
 from market.storage.outages import after_running, read_outages
-from market.storage.readings.day_readings import readings_of
 from market.storage.records import Records
 from market.storage.settings import MarketSettings
 from market.units import NANO, WH_PER_KWH

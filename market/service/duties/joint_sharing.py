@@ -14,7 +14,7 @@ from market.office.partners.charters import CharterError, require_same_units
 from market.service.duties.bills import bills_on_ledger, name_some
 from market.service.market import Market, submit_once
 from market.storage.agenda import INCOMPLETE, DutyResult
-from market.storage.periods import LATE_DAYS
+from market.storage.meter_periods import LATE_DAYS
 from network.client import Refused, list_all_async
 from wattloom import DAY_S
 from wattloom.messages import Message

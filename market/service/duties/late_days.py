@@ -14,17 +14,17 @@ from chaincode.metering.split_records import LateWindow, OpenLatePeriod, ReopenP
 from market.billing.bills.key import BillingError, make_period
 from market.billing.invoicing.numbering import read_gap
 from market.office.customers.lookup import admission_of
+from market.office.documents.bill_proofs import sealed_tariff
 from market.office.invoice_runs.missed_days import days_to_open_late, first_closed_day
 from market.office.invoice_runs.tariff_entry import until_last_day
+from market.pricing.exchange_prices import ExchangeQuery
+from market.pricing.unmeant_prices import require_own_prices
 from market.service.duties.members_rules import with_allowed_wait
 from market.service.duties.settlement_mode import key_to_open, with_community_price, with_gain_cap
 from market.service.duties.spot_prices import PricesAwaited
+from market.service.ledger_rules import missing_vote
 from market.service.market import Market
-from market.storage.exchange_prices import ExchangeQuery
-from market.storage.ledger_rules import missing_vote
 from market.storage.on_demand import CORRECTABLE_DAYS, LEEWAY_DAYS
-from market.storage.own_prices import require_own_prices
-from market.storage.proofs import sealed_tariff
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import TariffError
 from network.client import Refused

@@ -8,11 +8,15 @@ from functools import partial
 from typing import Final
 
 from chaincode.metering.records import Missed, PeriodRef
-from market.billing.bills.correction_deadline import CORRECT_S
+from market.corrections.amounts.deadline import CORRECT_S
+from market.corrections.decisions.late_invoicing import add_late_correction, mark_outdated, unmark
 from market.holds.declarations import PrivateTrade
 from market.local_time import named_days
-from market.office.invoice_runs.late_invoicing import add_late_correction, mark_outdated, unmark
 from market.office.invoice_runs.report import note_change
+from market.readings.estimates import estimate_day, estimated_on
+from market.readings.inbox import import_inbox
+from market.readings.incomplete_days import lacks_readings, load_incomplete_days, save_incomplete_days
+from market.readings.signed import apply_signed
 from market.service.duties.archive import archive_days
 from market.service.duties.bills import MARGIN_S, TOO_LATE, bill_day, bills_on_ledger
 from market.service.duties.credit_limits import follow_invoice_periods
@@ -25,11 +29,7 @@ from market.service.duties.savings import estimate_savings
 from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
 from market.service.market import Market
 from market.storage.agenda import INCOMPLETE, Duty, DutyResult, Event, NoteKind
-from market.storage.periods import LATE_DAYS
-from market.storage.readings.estimates import estimate_day, estimated_on
-from market.storage.readings.inbox import import_inbox
-from market.storage.readings.incomplete_days import lacks_readings, load_incomplete_days, save_incomplete_days
-from market.storage.readings.signed import apply_signed
+from market.storage.meter_periods import LATE_DAYS
 from network.client import Refused, whole
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

@@ -21,6 +21,7 @@ from market import inventory
 from market.agents.forecast.community import find_record
 from market.billing.bills.key import BillingError, make_period
 from market.office.customers.lookup import admission_of, own_feed_in
+from market.office.documents.bill_proofs import sealed_tariff
 from market.office.invoice_runs.tariff_entry import (
     follow_tariff_file,
     note_last_day,
@@ -30,6 +31,7 @@ from market.office.invoice_runs.tariff_entry import (
     start_of_first_tariff,
     until_last_day,
 )
+from market.pricing.unmeant_prices import PricesUnconfirmed, in_place_of_example, require_own_prices
 from market.service.duties.grid_services import skip_for_absent
 from market.service.duties.members_rules import (
     find_books,
@@ -46,12 +48,10 @@ from market.service.duties.settlement_mode import (
     with_gain_cap,
     with_stand_ins,
 )
+from market.service.ledger_rules import missing_vote
 from market.service.market import Market, submit_once
 from market.storage.agenda import AHEAD as AHEAD
 from market.storage.folder import RESTORED_TO
-from market.storage.ledger_rules import missing_vote
-from market.storage.own_prices import PricesUnconfirmed, in_place_of_example, require_own_prices
-from market.storage.proofs import sealed_tariff
 from market.tariffs.marketable import require_marketable
 from market.tariffs.narrowest import narrowest_prices
 from market.tariffs.sealed import digest_of

@@ -20,9 +20,9 @@ from market.households.household import Household
 from market.service.duties.order_amounts import UNREADABLE_TRADE, untraded_wh
 from market.service.health.moment import some_of
 from market.service.market import Market, in_turns
+from market.service.order_books import ask_misfit
 from market.storage.agenda import DONE, INCOMPLETE, DutyResult
 from market.storage.key_faults import UNREADABLE_KEY
-from market.storage.order_books import ask_misfit
 from network.client import Receipt, Refused
 from network.transactions import NONCE_BYTES, TransactionExpired, sign
 from wattloom.logs import log

@@ -18,8 +18,8 @@ from market.office.homes.home_copies import hold_database
 from market.service.duties.registration import was_registered
 from market.service.market import Market
 from market.storage.folder import Town
+from market.storage.meter_periods import LATE_DAYS
 from market.storage.own_servers import hold_node_path
-from market.storage.periods import LATE_DAYS
 from network.client import list_all_async
 from wattloom import DAY_S
 

@@ -18,16 +18,16 @@ from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageO
 from identity import files
 from identity.errors import IdentityError, KeyFileError
 from market.households.household import Household
+from market.office.documents.bill_proofs import read_lineage
 from market.office.homes.home_copies import copy_homes
+from market.office.issuing_limit import HOMES_OWED, fit_own_limit, own_credit_nano
 from market.service.duties.credit_limits import grant_later
 from market.service.duties.grid_services import skip_for_absent
 from market.service.market import Market, in_turns, submit_once
 from market.service.renewal import finish_return
 from market.storage.agenda import AHEAD
 from market.storage.folder import KEY_DAYS
-from market.storage.issuing_limit import HOMES_OWED, fit_own_limit, own_credit_nano
 from market.storage.key_faults import key_fault, note_refused, noting_key_fault
-from market.storage.proofs import read_lineage
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused, list_all_async

@@ -10,9 +10,9 @@ from datetime import date, timedelta
 from functools import cache, partial
 from typing import Final, NoReturn
 
-from market.agents.alone import DayPrices, flexible_batches, read_days, save_alone, simulate_alone
 from market.agents.ledger import StandaloneLedger
 from market.agents.saving import days_of
+from market.agents.without_community import DayPrices, flexible_batches, read_days, save_alone, simulate_alone
 from market.households.household import Household
 from market.households.readings import Source
 from market.service.duties.bills import bills_on_ledger

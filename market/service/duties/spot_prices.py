@@ -15,12 +15,12 @@ from chaincode.metering.records import Period, SetPrices, is_peer_to_peer
 from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.billing.invoicing.months import months_later
 from market.office.customers.lookup import own_feed_in
+from market.office.documents.bill_proofs import sealed_tariff
 from market.office.invoice_runs.report import note_change
+from market.pricing.exchange_prices import ExchangeQuery, ask_late, days_to_correct
 from market.service.duties.opening import set_book_prices
 from market.service.market import Market
 from market.storage.agenda import moment_s
-from market.storage.exchange_prices import ExchangeQuery, ask_late, days_to_correct
-from market.storage.proofs import sealed_tariff
 from market.tariffs.errors import NoPrice, SourceUnavailable, TariffError
 from market.tariffs.sealed import digest_of
 from market.tariffs.spot import QUARTER_S, IfMissing, Spot, block_means

@@ -25,8 +25,8 @@ from market.service.health import (
     notices,
     payments,
     receipt_checks,
-    release,
     servers,
+    software_version,
     work,
 )
 from market.service.health.moment import CheckMoment
@@ -36,7 +36,7 @@ from market.storage.heartbeat import file_of, read_heartbeat, read_note, write_n
 from market.storage.own_servers import hold_node_path
 from market.storage.read_model_lag import lag_of
 from market.storage.records import Records
-from market.storage.records.journal import Entry
+from market.storage.records.duty_journal import Entry
 from market.storage.size_cache import SizeCache
 from market.translation import later
 from wattloom.databases import BUSY, DatabaseUnusable, check_write, require_unlocked
@@ -232,7 +232,7 @@ def _look(town: Town, databases: _Databases, cache: SizeCache) -> list[Check]:
             found += _guarded(name, partial(probe, moment))
     if records is not None and town.has_market:
         found += _guarded("work", partial(_work, moment, records, views))
-    found = release.with_too_old(found)
+    found = software_version.with_too_old(found)
     return _worst_first(_dated(moment, found))
 
 

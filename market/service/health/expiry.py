@@ -22,11 +22,11 @@ from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS, customers_in_file, homes_customers
+from market.office.issuing_limit import LOW_CREDIT, WARNING_SHARE, LowCredit, own_credit_nano
 from market.read_model.views import Views
 from market.service.health.moment import CheckMoment, some_of
 from market.storage.folder import GRID_OPERATOR, MEMBER_KEYS, Town
 from market.storage.heartbeat import file_of, read_note, write_note
-from market.storage.issuing_limit import LOW_CREDIT, WARNING_SHARE, LowCredit, own_credit_nano
 from market.storage.records import Records
 from market.tariffs.invoice_lines import to_cents
 from market.units import NANO, money

@@ -15,17 +15,17 @@ from market.billing.index import folder_stamps, stamp_of
 from market.billing.invoicing.numbering import require_whole
 from market.households.household import Household
 from market.office.customers.lookup import CUSTOMERS, customers_in_file
+from market.pricing.exchange_prices import days_to_correct
+from market.pricing.unmeant_prices import require_own_prices
+from market.readings.inbox import file_notes
+from market.readings.meter_enrolment import MarketIdentityFolder, has_identity_service
 from market.service.contents import polled_faults
 from market.service.health.moment import CheckMoment, some_of
 from market.storage.agenda import moment_s
-from market.storage.exchange_prices import days_to_correct
 from market.storage.folder import OFFICERS, Town
 from market.storage.heartbeat import read_heartbeat
 from market.storage.key_faults import key_fault, noted_homes, refused_homes, unfinished_replacements
 from market.storage.last_backup import check_backup
-from market.storage.meter_enrolment import MarketIdentityFolder, has_identity_service
-from market.storage.own_prices import require_own_prices
-from market.storage.readings.inbox import file_notes
 from market.storage.records import Records
 from market.tariffs.spot import Spot
 from market.tariffs.tariff import TariffError

@@ -23,10 +23,10 @@ from market.service.health.expiry import check_issuing_limit
 from market.service.health.governance import check_governance
 from market.service.health.moment import CheckMoment, some_of
 from market.service.health.votes import check_votes
+from market.service.order_books import find_misfit
 from market.storage.book_gate import follow_book_gate
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of, require_stored_blocks
-from market.storage.order_books import find_misfit
 from market.translation import later
 from network.application.timer_alarms import FAILED_TIMERS_QUERY, FailedTimers
 from network.client import Client, ClientError, Description, NodeDescription, Refused

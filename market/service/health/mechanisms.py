@@ -7,7 +7,7 @@ from typing import Final, Literal
 import msgspec
 
 from market.households.household import Household
-from market.smart_meter.reports import ReceiptState
+from market.smart_meter.receipt_messages import ReceiptState
 from market.storage.agenda import Duty, moment_s
 from market.storage.folder import Town
 from market.storage.own_servers import offers_private_trades

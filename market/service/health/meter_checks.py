@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Final
 
+from market.readings.meter_enrolment import homes_of_meters
 from market.service.health.moment import CheckMoment, some_of
-from market.storage.meter_enrolment import homes_of_meters
 from market.storage.records import Records
 from market.storage.records.certified_meters import FindingKind
 from wattloom import DAY_S

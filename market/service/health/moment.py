@@ -9,7 +9,7 @@ from market.local_time import local_time
 from market.storage.folder import Town
 from market.storage.heartbeat import Heartbeat
 from market.storage.records import Records
-from market.storage.records.journal import Entry
+from market.storage.records.duty_journal import Entry
 from market.storage.size_cache import SizeCache
 from wattloom.messages import Message, day_and_time, joined
 

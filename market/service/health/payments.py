@@ -5,12 +5,12 @@ from datetime import date
 from pathlib import Path
 from typing import Final
 
-from market.billing.bank.planning import preview
-from market.billing.bank.waiting import WAITING
+from market.billing.bank.next_files import preview
+from market.billing.bank.waiting_payments import WAITING
 from market.billing.customers import MarketCustomers
 from market.billing.index import stamp_of
 from market.billing.invoicing.numbering import BANK
-from market.office.approval_requests.actions import Payouts
+from market.office.approval_requests.guarded_actions import Payouts
 from market.office.approval_requests.store import waiting_requests
 from market.office.customers.lookup import CUSTOMERS, customers_of
 from market.office.customers.second_person import has_four_eyes, payout_approvers

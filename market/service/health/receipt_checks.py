@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from market.households.household import Household
+from market.readings.meter_enrolment import homes_of_meters
 from market.service.health.moment import CheckMoment, some_of
-from market.smart_meter.reports import ReceiptState
-from market.storage.meter_enrolment import homes_of_meters
+from market.smart_meter.receipt_messages import ReceiptState
 from market.storage.own_servers import offers_private_trades
 from market.storage.records import Records
 from market.storage.records.certified_meters import CertifiedMeter

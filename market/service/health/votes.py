@@ -11,8 +11,8 @@ from chaincode.existence.records import Epoch, EpochRef
 from chaincode.governance.messages import PageRequest, Parameters, Proposal, SetParameters, Status
 from chaincode.governance.parameters import values_of
 from market.service.health.moment import CheckMoment, all_of
+from market.service.order_books import read_book
 from market.storage.agenda import AHEAD, Duty, NoteKind, moment_s
-from market.storage.order_books import read_book
 from market.tariffs.tariff import Tariff, TariffError
 from network.client import Client, Refused, list_all
 from network.consortium.parameter_risks import LONGEST_GATE_S, RECEIPT_RISKS, USUAL_EXISTENCE, USUAL_MARKET

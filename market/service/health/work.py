@@ -5,34 +5,26 @@ from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final, NamedTuple
 
-from market.billing.bills.correction_deadline import CORRECT_S, CORRECTION_DAYS
 from market.billing.bills.key import BillingError
+from market.corrections.amounts.deadline import CORRECT_S, CORRECTION_DAYS
+from market.corrections.decisions.late_invoicing import waiting_warnings
 from market.households.household import Household
 from market.households.readings import Source
 from market.office.customers.lookup import CUSTOMERS
-from market.office.invoice_runs.late_invoicing import waiting_warnings
 from market.office.invoice_runs.report import LAST_RUN, unfinished_run
 from market.office.invoice_runs.tariff_entry import read_next, until_last_day
 from market.read_model.views import Views
+from market.readings.day_readings import readings_of
+from market.readings.held import awaited_files
+from market.readings.incomplete_days import completed_days, load_incomplete_days
+from market.readings.silent_meters import estimated_days
 from market.service.health.moment import CheckMoment, some_of
-from market.storage.agenda import (
-    BILL_WITHIN,
-    INCOMPLETE,
-    UNDER_WAY,
-    WAITS,
-    Duty,
-    NoteKind,
-    faults_in,
-    moment_s,
-)
+from market.service.ledger_rules import missing_vote
+from market.service.schedule import BILL_WITHIN
+from market.storage.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, NoteKind, faults_in, moment_s
 from market.storage.folder import Town
-from market.storage.ledger_rules import missing_vote
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.held import awaited_files
-from market.storage.readings.incomplete_days import completed_days, load_incomplete_days
-from market.storage.readings.silent_meters import estimated_days
 from market.storage.records import Records
-from market.storage.records.journal import Entry
+from market.storage.records.duty_journal import Entry
 from market.translation import later
 from wattloom import DAY_S
 from wattloom.health import Check, CheckDefinition, Part, State

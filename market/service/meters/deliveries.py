@@ -15,11 +15,11 @@ from identity.service.lookups import PresentCertificate
 from identity.verify import verify_voucher
 from identity.wire import identity_pb2 as wire
 from market.billing.bills.signed_readings import SignedReading
+from market.readings.meter_enrolment import IDENTITY, MeterRefused
+from market.readings.signed import MeterUnknown, take_signed
 from market.service.meters.receipts import ReceiptRequests
 from market.smart_meter.outbox import QueuedTree, queue_tree
 from market.storage.folder import Town
-from market.storage.meter_enrolment import IDENTITY, MeterRefused
-from market.storage.readings.signed import MeterUnknown, take_signed
 from market.storage.records import Records
 from network.client import AsyncClient, ClientError, Refused, whole
 

@@ -18,7 +18,13 @@ from identity.service import errors
 from identity.service.enrolment import check_possession
 from identity.service.statements import reporting
 from identity.wire import identity_pb2 as wire
-from market.smart_meter.reports import REQUESTS_AT_ONCE, MeterReport, Readiness, ReceiptRequest, ReceiptState
+from market.smart_meter.receipt_messages import (
+    REQUESTS_AT_ONCE,
+    MeterReport,
+    Readiness,
+    ReceiptRequest,
+    ReceiptState,
+)
 from market.storage.records.certified_meters import CertifiedMeter
 
 SILENT_S: Final = 40

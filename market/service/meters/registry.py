@@ -15,10 +15,10 @@ from chaincode.governance.errors import NeedsVote
 from chaincode.registry import keys
 from chaincode.registry.records import ClientId, Installation, Manufacturer, MeterCertificate
 from identity.digests import canonical_certificate
+from market.office.documents.bill_proofs import read_lineage
+from market.readings.meter_enrolment import homes_of_meters, late_officer
 from market.storage.clock import Clock
 from market.storage.folder import METER_ADMIN, Town
-from market.storage.meter_enrolment import homes_of_meters, late_officer
-from market.storage.proofs import read_lineage
 from market.storage.records import Records
 from market.storage.records.certified_meters import CertifiedMeter
 from network.client import AsyncClient, Refused, whole

@@ -16,15 +16,15 @@ from identity.tls import extend_tls
 from identity.wire import identity_pb2 as wire
 from market.endpoint import Endpoint
 from market.households.household import Household
+from market.readings import meter_enrolment as enrolment
 from market.service.health.moment import some_of
 from market.service.hosting import Houses, SimulatedHouses
 from market.service.meters.deliveries import Deliveries
 from market.service.meters.receipts import SILENT_S, ReceiptRequests
 from market.service.meters.registry import MarketParts, MeterRegistry
 from market.service.meters.simulated import SimulatedMeters
+from market.smart_meter.receipt_messages import ReceiptRequest
 from market.smart_meter.relay import Relay
-from market.smart_meter.reports import ReceiptRequest
-from market.storage import meter_enrolment as enrolment
 from market.storage.clock import ReplayClock
 from market.storage.records.certified_meters import CertifiedMeter
 from network.client import Client

@@ -13,9 +13,9 @@ from identity.client import IdentityClient
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
+from market.readings.meter_enrolment import SIMULATED_METERS
 from market.smart_meter.running import RunningMeter, open_epochs
 from market.storage.folder import Town
-from market.storage.meter_enrolment import SIMULATED_METERS
 from market.storage.records import Records
 from market.storage.records.certified_meters import CertifiedMeter
 from network.client import Client

@@ -16,18 +16,18 @@ from chaincode.transactive.congestion import plan_of
 from chaincode.transactive.grid_limits import per_slot_wh
 from chaincode.transactive.grid_records import ALL, Congestion, DayLimits, GroupDay, Limited, Window
 from market.agents.agent import Agent
-from market.agents.alone import relive_alone
-from market.agents.batch import TICKS, begin_slot, close_slots, live_through, observe, signal_in
-from market.agents.control.balance import BalanceAggregator, Signal
 from market.agents.control.balance_history import BalanceHistory, DayFlow
+from market.agents.control.live_balance import BalanceAggregator, Signal
 from market.agents.forecast.community import UsualFlow, past_days, usual_flow_of
 from market.agents.forecast.outlook import day_problems
 from market.agents.grid.envelopes import Envelopes, envelopes_of
 from market.agents.ledger import StandaloneLedger, shared_prices_of
+from market.agents.main_loop import TICKS, begin_slot, close_slots, live_through, observe, signal_in
 from market.agents.plan.kept_plans import SHOWN
 from market.agents.saving import DayAlone, day_alone, day_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
+from market.agents.without_community import relive_alone
 from market.billing.bills.billed import BilledPeriod
 from market.homes.checks import FloatArray
 from market.homes.home import Home
@@ -37,7 +37,7 @@ from market.households.readings import Reading, Source
 from market.local_time import Ints
 from market.meter_files.curves.quality import Quality
 from market.simulation.replay.baselines import bill_in_memory
-from market.simulation.replay.periods import planned_period
+from market.simulation.replay.billing_periods import planned_period
 from market.simulation.replay.town import Replayed
 from market.storage.agenda import moment_s
 from market.tariffs.errors import NoPrice

@@ -14,8 +14,8 @@ from chaincode.auction.merit import Quote
 from chaincode.auction.records import Exposure, OrderTerms, Side
 from chaincode.metering.prices import Prices, prices_of
 from chaincode.metering.records import Period, Trades
-from market.agents.batch import live_through
 from market.agents.forecast.book_prices import expected_levels, level_of, session_levels
+from market.agents.main_loop import live_through
 from market.agents.orders.demand import OrderSlot
 from market.agents.orders.placing import find_orders, order_time_s
 from market.billing.bills.billed import BilledPeriod
@@ -23,8 +23,8 @@ from market.homes.checks import FloatArray
 from market.local_time import Ints
 from market.service.duties.registration import usual_mandate
 from market.simulation.replay.baselines import bill_in_memory
+from market.simulation.replay.billing_periods import planned_period
 from market.simulation.replay.in_memory import Sessions, SharingInMemory
-from market.simulation.replay.periods import planned_period
 from market.simulation.replay.town import Replayed
 
 

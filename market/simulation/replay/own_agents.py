@@ -19,7 +19,7 @@ from market.agents.ledger import OwnLedger
 from market.agents.orders.demand import OrderSlot
 from market.agents.orders.placing import place_own_orders
 from market.agents.ports import Devices
-from market.agents.private.held import HeldTrades
+from market.agents.private.held_trades import HeldTrades
 from market.endpoint import LedgerClient
 from market.grid.baselines import Baseline
 from market.homes.community_solver import CommunitySolver

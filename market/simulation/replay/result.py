@@ -9,11 +9,11 @@ from typing import NamedTuple
 
 import numpy as np
 
-from market.agents.alone import state_at_midnight
 from market.agents.ledger import StandaloneLedger
 from market.agents.saving import day_alone, day_of
 from market.agents.simulated import Surroundings
 from market.agents.store import Store
+from market.agents.without_community import state_at_midnight
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import BilledPeriod, read_billed
 from market.billing.invoicing.home_month import bill_month

@@ -5,10 +5,10 @@ from pathlib import Path
 
 from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose, Status
 from identity.certificates import BACKDATE_S, Authority
+from market.readings.meter_enrolment import enrol_meters, manufacturers_of, trust_manufacturer
 from market.service.meters.simulated import simulated_folder
 from market.smart_meter.meter import Meter
 from market.storage.folder import Town
-from market.storage.meter_enrolment import enrol_meters, manufacturers_of, trust_manufacturer
 from network.consortium import governance
 from network.consortium.layout import NetworkFolder
 

@@ -9,8 +9,9 @@ from market.agents.private.desk import PrivateTradeStore
 from market.agents.private.trade import StoredTrade, TradeStage
 from market.local_time import local_time
 from market.service.market import Market
+from market.service.schedule import agenda
 from market.simulation.replay.network import JumpingClock
-from market.storage.agenda import Duty, Event, agenda
+from market.storage.agenda import Duty, Event
 from market.storage.clock import NOTICE_SKIP_S, ReplayClock
 
 TIMEOUT_S: Final = 10

@@ -11,9 +11,9 @@ from collections.abc import Sequence
 from chaincode.auction.messages import Interval, PlaceOrder, Suggestion
 from chaincode.auction.records import OrderTerms, Side
 from market.agents.answers import SMALLEST_ORDER_WH
-from market.portal.people.accounts import Accounts
 from market.simulation.replay.families import scripted_homes
 from market.simulation.replay.prepared_trades import Family
+from market.users.user_accounts import Accounts
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 

@@ -24,6 +24,7 @@ from market.local_time import Ints, SlotCalendar, day_start_s
 from market.meter_files.curves.plausibility import HOUSE_KW, LARGEST_CONNECTION_KW
 from market.meter_files.curves.quality import Quality
 from market.meter_files.tables.table import DataError, NotMeasured
+from market.service.schedule import events_of
 from market.simulation.replay.houses import MeasuredHouses
 from market.simulation.replay.network import fitting_speed, make_network, network_of
 from market.simulation.replay.simulated_meters import certify_homes
@@ -34,7 +35,7 @@ from market.simulation.sample_homes.measurements import (
     read_homes,
     read_weather,
 )
-from market.storage.agenda import Duty, events_of
+from market.storage.agenda import Duty
 from market.storage.folder import SETTINGS, SIMULATED, Town
 from market.storage.membership import Membership, membership
 from market.storage.modes import mode_of

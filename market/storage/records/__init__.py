@@ -20,15 +20,15 @@ from market.households.household import Household
 from market.storage.records.bills import BillRecords
 from market.storage.records.certified_meters import MeterRecords
 from market.storage.records.change_log import ChangeLog
-from market.storage.records.changes import Transaction, note_changed_homes, put_homes, read_homes_version
 from market.storage.records.community_days import CommunityRecords
+from market.storage.records.duty_journal import JournalRecords
 from market.storage.records.held import HeldRecords
 from market.storage.records.imports import ImportRecords
-from market.storage.records.journal import JournalRecords
 from market.storage.records.late_correction_table import LateRecords
 from market.storage.records.plans import PlanRecords
 from market.storage.records.points import PointRecords, erase_values
 from market.storage.records.tables import customers, households, metadata, split_statements, statements
+from market.storage.records.transaction import Transaction, note_changed_homes, put_homes, read_homes_version
 from wattloom import databases
 from wattloom.messages import Message
 

@@ -11,7 +11,6 @@ from market.billing.bills.archive import Leaf, PeriodCopy
 from market.billing.bills.statement import Statement
 from market.grid.baselines import OLDEST_DAYS, Baseline
 from market.households.readings import Reading, Source
-from market.storage.records.changes import count_change
 from market.storage.records.part import RecordsPart
 from market.storage.records.tables import (
     archived_leaves,
@@ -27,6 +26,7 @@ from market.storage.records.tables import (
     set_aside,
     statements,
 )
+from market.storage.records.transaction import count_change
 from network.chain.encoding import HASH_BYTES
 from wattloom import DAY_S
 

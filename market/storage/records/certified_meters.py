@@ -10,10 +10,10 @@ from sqlalchemy import Row, bindparam, delete, func, select, update
 
 from market.billing.bills.signed_readings import SignedReading
 from market.households.readings import Reading
-from market.smart_meter.reports import Readiness
-from market.storage.records.changes import count_change
+from market.smart_meter.receipt_messages import Readiness
 from market.storage.records.part import RecordsPart
 from market.storage.records.tables import certified_meters, meter_findings, put_rows, signed_days
+from market.storage.records.transaction import count_change
 from wattloom.messages import Message, Text, message_of
 
 _encode = msgspec.json.encode

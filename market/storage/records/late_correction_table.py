@@ -7,7 +7,7 @@ import msgspec
 from msgspec.structs import replace
 from sqlalchemy import ColumnElement, Connection, select
 
-from market.billing.invoicing.late_amounts import LateCorrection, LateState
+from market.corrections.amounts.late_amounts import LateCorrection, LateState
 from market.storage.records.part import RecordsPart
 from market.storage.records.tables import late_corrections, put_rows
 

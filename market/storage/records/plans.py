@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 import msgspec
 from sqlalchemy import bindparam, delete, insert, select
 
-from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.live_balance import BalanceReport, Signal
 from market.agents.store import Plan
 from market.households.appliances import ApplianceRun, swapped
 from market.storage.records.part import RecordsPart

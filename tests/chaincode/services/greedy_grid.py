@@ -21,7 +21,7 @@ from chaincode.services.messages import (
 )
 from chaincode.services.records import HOUR_S, Board, GridEvent, Promise
 from market.grid.baselines import Baseline, DayProfile
-from market.grid.proofs import make_proof
+from market.grid.delivery_proofs import make_proof
 from tests.chaincode import settling
 from tests.chaincode.services.world import EVENING, FUNDS_NANO, RESERVE, ZONE
 

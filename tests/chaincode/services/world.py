@@ -27,7 +27,7 @@ from chaincode.services.messages import (
 from chaincode.services.records import GridEvent, ProgrammeRules, Promise, Service, Terms
 from chaincode.testing import caller
 from market.grid.baselines import digest_of, make_baseline
-from market.grid.proofs import make_proof
+from market.grid.delivery_proofs import make_proof
 from tests.chaincode import settling
 from tests.chaincode.metering.world import AGENT, DAY_S, DELIVERY_S, HOUR_S, UTILITY, World
 from tests.chaincode.transactive.community import BANK

@@ -80,7 +80,7 @@ class Installation:
         self._stack = ExitStack()
         self._stack.enter_context(simulated_time(lambda: self.now_s))
         self._stack.enter_context(patient_portal())
-        self._stack.enter_context(patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH))
+        self._stack.enter_context(patch("market.users.user_accounts.generate_password_hash", QUICK_HASH))
         self._stack.enter_context(patch.object(_Invoice, "draw", _drawing_once(_Invoice.draw)))
         self.skipping = self._stack.enter_context(comparing_plans())
         self._stack.callback(self.stop)

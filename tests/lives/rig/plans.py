@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 from market.billing.invoicing.unchanged import PassedChecks
-from market.office.invoice_runs.plan import make_plan
+from market.office.invoice_runs.run_plan import make_plan
 
 
 @dataclass

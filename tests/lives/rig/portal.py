@@ -4,11 +4,11 @@ from contextlib import closing, contextmanager
 
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
+from market.users.user_accounts import Accounts
 
 PASSWORD = "three plain words"
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from chaincode.services.records import Baselines, GridEvent, Promise, Service, Terms
 from market.agents.agent import Agent
-from market.agents.batch import begin_slot, close_slots, live_through
 from market.agents.grid.services import EventInvitation
+from market.agents.main_loop import begin_slot, close_slots, live_through
 from market.agents.simulated import SimulatedDevices
 from market.grid.baselines import Baseline, DayProfile
 from market.households.devices import DeviceState

@@ -1,8 +1,8 @@
 """Days of readings from a simulated house whose thermostat follows a clock."""
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots
 from market.agents.ports import SetPoints
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore

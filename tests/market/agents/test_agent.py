@@ -8,9 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, plan_slot, steer, step
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.ledger import OwnLedger, StandaloneLedger
+from market.agents.main_loop import close_slots, live_through, plan_slot, steer, step
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore

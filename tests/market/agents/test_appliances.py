@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.appliance_starts import read_runs, start_due
-from market.agents.batch import begin_slot, plan_slot, step
 from market.agents.forecast.outlook import day_problems
 from market.agents.ledger import Exchange, StandaloneLedger
+from market.agents.main_loop import begin_slot, plan_slot, step
 from market.agents.ports import AlreadyOn, DeviceError
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore

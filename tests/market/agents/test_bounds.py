@@ -14,10 +14,10 @@ from msgspec.structs import replace
 
 from market.agents import bounds
 from market.agents.agent import Agent
-from market.agents.batch import step
 from market.agents.bounds import BOUNDS, decode_household, require_bounds, steerable
 from market.agents.forecast.outlook import day_problems
 from market.agents.home_problem import build_home_problem
+from market.agents.main_loop import step
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore
 from market.homes.checks import SolveFailed

@@ -9,7 +9,7 @@ import pytest
 
 from benchmarks.cooling import compare
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, observe, plan_slot
+from market.agents.main_loop import close_slots, live_through, observe, plan_slot
 from market.agents.pairing import HomeEquipment
 from market.agents.plan.planning import plan_on
 from market.agents.simulated import SimulatedDevices, Surroundings

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from benchmarks.cooling import compare
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, observe, plan_slot
 from market.agents.bounds import require_bounds
 from market.agents.control.comfort import ComfortWatch
 from market.agents.control.override import Button, Override
 from market.agents.control.targets import PowerBounds, SlotTargets
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots, observe, plan_slot
 from market.agents.pairing import HomeEquipment, MovedEquipment
 from market.agents.ports import Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings

@@ -7,9 +7,9 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from benchmarks import learned_house
-from market.agents.batch import plan_slot
 from market.agents.forecast.house_fit import fit_house
 from market.agents.forecast.outlook import day_problems, forecast_homes
+from market.agents.main_loop import plan_slot
 from market.agents.simulated_house import OneMassHouse, TwoMassHouse
 from market.agents.store import MemoryStore
 from market.households.devices import HeatPump

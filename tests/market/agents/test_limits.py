@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.transactive.grid_records import DayLimits, GroupDay, Limited
-from market.agents.control.balance import BalanceAggregator, BalanceReport, Room, Signal
+from market.agents.control.live_balance import BalanceAggregator, BalanceReport, Room, Signal
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.targets import PowerBounds
 from market.agents.grid.envelopes import Envelopes

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, plan_slot
+from market.agents.main_loop import close_slots, live_through, plan_slot
 from market.agents.simulated import SimulatedDevices
 from market.households.devices import CarWish, DeviceState, HeatPump, HomeCar
 from market.households.household import Household

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from chaincode.services.records import Call
 from market.agents.agent import Agent
-from market.agents.batch import step
 from market.agents.control.override import Button, Override
 from market.agents.grid.promises import PromiseVerdict
+from market.agents.main_loop import step
 from market.agents.plan.reasons import ActionReason
 from market.households.devices import DeviceState, HeatPump
 from market.households.household import HomeBattery, Household

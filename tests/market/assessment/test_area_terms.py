@@ -17,7 +17,7 @@ from market.assessment.books import ration
 from market.billing.bills.array_bills import map_arrays, period_terms, sum_up_arrays
 from market.billing.bills.itemised import itemise_homes
 from market.local_time import SlotCalendar
-from market.simulation.replay.periods import planned_period
+from market.simulation.replay.billing_periods import planned_period
 from market.simulation.replay.town import replay_settings
 from market.tariffs.files import read_tariff
 

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from market.backup.taking import back_up
-from market.portal.people.accounts import Accounts, Role
 from market.service.views import keeping_views
+from market.users.user_accounts import Accounts, Role
 from tests.identity.postgres import running_postgres
 from tests.market.backup.towns import june_town, live, write_code
 from tests.market.service.duties.invoiced_month import DAYS, invoices_of

@@ -15,11 +15,11 @@ from identity.certificates import Authority
 from identity.credentials import SigningKey
 from market.backup.taking import back_up
 from market.holds.declarations import IN_BROWSER
-from market.portal.people.accounts import Accounts, Role
 from market.portal.people.inviting import Inviting
 from market.service.duties.registration import usual_mandate
 from market.service.key_replacement import replace_key
 from market.storage.folder import Town
+from market.users.user_accounts import Accounts, Role
 from network.client import Refused
 from tests.market.backup.towns import HOMES, june_town, restored
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
@@ -36,7 +36,7 @@ RESIDENTS = {"ann": "ann", "former": "ann", "lodger": "ann", "bob": "bob"}
 def old(tmp_path):
     """Return a market and its backup, after which one resident is removed, and one changes the password."""
     town = june_town(tmp_path / "old")
-    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+    with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
         with closing(Accounts.of(town)) as accounts:
             for name, home in RESIDENTS.items():
                 accounts.accept(accounts.invite(Role.HOME, home, now_s=0), name, PASSWORD, now_s=0)

@@ -6,10 +6,10 @@ from contextlib import closing
 
 import pytest
 
-from market.backup import archive, restoring
-from market.backup.archive import BackupError
+from market.backup import restoring, tar_file
 from market.backup.encryption import keys_near
 from market.backup.taking import back_up
+from market.backup.tar_file import BackupError
 from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
 from market.storage.folder import Town
@@ -120,7 +120,7 @@ def test_a_lost_node_gets_a_new_key_and_keeps_the_keys_of_its_purses(old, tmp_pa
     assert any("the node has a new key" in note for note in outcome.notes)
     assert any("the utility bears their cost" in note for note in outcome.notes)
     (tmp_path / "by-hand").mkdir()
-    archive.unpack(file, tmp_path / "by-hand", keys=keys_near(file))
+    tar_file.unpack(file, tmp_path / "by-hand", keys=keys_near(file))
     assert not (tmp_path / "by-hand" / HOLD_NODE / "hold.key").exists()
 
 

@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from market.backup import archive, taking
-from market.backup.archive import BackupError
+from market.backup import taking, tar_file
 from market.backup.taking import back_up
+from market.backup.tar_file import BackupError
 from market.storage.folder import Town
 from market.storage.settings import read_settings
 from tests.market.backup.support import decrypted
@@ -85,13 +85,13 @@ def test_a_backup_that_no_key_opens_is_neither_counted_nor_deleted(town, backups
 
 
 def test_a_backup_that_cannot_be_read_back_replaces_none(town, backups, monkeypatch):
-    earlier, pack = back_up(town, backups).file, archive.pack
+    earlier, pack = back_up(town, backups).file, tar_file.pack
 
     def onto_a_bad_disk(folder, manifest, out, **more):
         pack(folder, manifest, out, **more)
         os.truncate(out, 1_000)
 
-    monkeypatch.setattr(archive, "pack", onto_a_bad_disk)
+    monkeypatch.setattr(tar_file, "pack", onto_a_bad_disk)
     with pytest.raises(BackupError, match="check its disk"):
         back_up(town, backups, keep=1)
     assert list(backups.iterdir()) == [earlier]

@@ -15,15 +15,15 @@ from msgspec.structs import replace
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.billing.bills.key import BillingError
+from market.billing.invoicing.invoice_terms import HomeTerms, read_terms, write_terms
 from market.billing.invoicing.meter_weights import MeterWeights, add_weights, read_weights
 from market.billing.invoicing.numbering import InvoicesHeld, last_number
-from market.billing.invoicing.terms import HomeTerms, read_terms, write_terms
-from market.office.approval_requests.actions import Credit
+from market.corrections.decisions.late_decision_backup import DECISIONS, LOST_CHANGES, store_decisions
+from market.office.approval_requests.guarded_actions import Credit
 from market.office.approval_requests.previews import Preview
 from market.office.approval_requests.store import store_request, waiting_requests
 from market.office.changes.change_log import SERVICE
 from market.office.homes.moves import Move, move
-from market.office.invoice_runs.late_decision_backup import DECISIONS, LOST_CHANGES, store_decisions
 from market.office.invoice_runs.single_documents import DocumentService
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town

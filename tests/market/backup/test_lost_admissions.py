@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from market.backup.catching_up import _keep_prices
-from market.storage.proofs import sealed_tariff
+from market.office.documents.bill_proofs import sealed_tariff
 from market.tariffs.history import ADMISSIONS
 from market.tariffs.sealed import digest_of
 from tests.market.billing.several_tariffs import BY_DEFAULT

@@ -13,10 +13,10 @@ from chaincode.api import Page
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.registry.records import AgentKey, Client, ClientId, PageOfAgents
 from identity.credentials import SigningKey
-from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
 from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
+from market.backup.tar_file import BackupError
 from market.grid.operator import read_event
 from market.households.household import Household
 from market.office.homes.moves import Move, move

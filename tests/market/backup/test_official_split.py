@@ -4,9 +4,9 @@ from datetime import date
 
 import pytest
 
-from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
+from market.backup.tar_file import BackupError
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import read_gap
 from market.commands.market.backup import _resumed

@@ -10,9 +10,9 @@ import pytest
 
 from identity.backups.encryption import is_encrypted
 from identity.backups.recovery_code import stored_keys
-from market.backup import archive, databases, encryption, listing, taking
-from market.backup.archive import BackupDamaged, BackupError
+from market.backup import databases, encryption, file_list, taking, tar_file
 from market.backup.taking import back_up
+from market.backup.tar_file import BackupDamaged, BackupError
 from market.backup.verifying import verify
 from market.service import contents
 from tests.market.backup.support import decrypted
@@ -65,7 +65,7 @@ def file_of(taken, label):
 def unpacked(file, folder):
     """Return the invoices and meter files of a backup with their contents; None for a folder."""
     folder.mkdir()
-    archive.unpack(file, folder)
+    tar_file.unpack(file, folder)
     paths = (*folder.glob("invoices/**/*"), *folder.glob("readings/**/*"))
     return {str(path.relative_to(folder)): path.read_bytes() if path.is_file() else None for path in paths}
 
@@ -84,7 +84,7 @@ def test_a_backup_in_parts_has_the_same_files_as_a_backup_in_one_file(town, back
 
 
 def test_the_main_file_lists_no_invoice_bank_file_or_meter_file(town, backups):
-    manifest = archive.read_manifest(back_up(town, backups, monthly_parts=True).file)
+    manifest = tar_file.read_manifest(back_up(town, backups, monthly_parts=True).file)
     of_folders = [name for name in manifest.files if name.startswith(("invoices/", "readings/"))]
     assert [name for name in of_folders if name.count("/") > 1] == []
 
@@ -172,7 +172,7 @@ def test_each_missing_or_damaged_part_is_named_before_anything_is_unpacked(town,
     damaged.write_bytes(damaged.read_bytes()[:-1] + b"!")
     (tmp_path / "copy").mkdir()
     with pytest.raises(BackupDamaged) as refusal:
-        archive.unpack(taken.file, tmp_path / "copy")
+        tar_file.unpack(taken.file, tmp_path / "copy")
     assert f"{missing} is missing" in str(refusal.value)
     assert f"{damaged} is damaged" in str(refusal.value)
     assert list((tmp_path / "copy").iterdir()) == []
@@ -226,7 +226,7 @@ def test_a_file_that_arrives_during_the_copy_is_in_the_backup(town, backups, tmp
 
 
 def test_a_backup_that_fails_leaves_no_part(town, backups, monkeypatch):
-    monkeypatch.setattr(listing, "is_being_written", lambda _: True)
+    monkeypatch.setattr(file_list, "is_being_written", lambda _: True)
     monkeypatch.setattr(taking, "TIMEOUT_S", 0)
     with pytest.raises(BackupError, match="did not stop changing"):
         back_up(town, backups, monthly_parts=True)
@@ -234,7 +234,7 @@ def test_a_backup_that_fails_leaves_no_part(town, backups, monkeypatch):
 
 
 def test_a_market_that_outgrows_one_file_gets_parts_and_is_told_to_copy_them(town, backups, monkeypatch):
-    monkeypatch.setattr(archive, "MAX_MANIFEST_BYTES", 2**14)
+    monkeypatch.setattr(tar_file, "MAX_MANIFEST_BYTES", 2**14)
     assert back_up(town, backups).parts == []
     for month in range(1, 13):
         for number in range(15):
@@ -274,7 +274,7 @@ def test_keep_counts_no_backup_whose_older_part_is_damaged(town, backups):
 
 def test_a_part_that_was_packed_while_its_folder_was_away_is_not_used(town, backups, tmp_path, monkeypatch):
     """A folder can lie on a disk that is gone for a moment. Its files then keep their sizes and times."""
-    bring_up_to_date, done, interrupted = listing.bring_up_to_date, town.inbox / "done", []
+    bring_up_to_date, done, interrupted = file_list.bring_up_to_date, town.inbox / "done", []
 
     def without_the_folder_once(root, copy, listed, copied):
         if interrupted or "readings/done/4.csv" not in listed:
@@ -283,7 +283,7 @@ def test_a_part_that_was_packed_while_its_folder_was_away_is_not_used(town, back
         bring_up_to_date(root, copy, listed, copied)
         return interrupted[0].rename(done)
 
-    monkeypatch.setattr(listing, "bring_up_to_date", without_the_folder_once)
+    monkeypatch.setattr(file_list, "bring_up_to_date", without_the_folder_once)
     monkeypatch.setattr(taking, "LOOK_AGAIN_S", 0)
     taken = back_up(town, backups, monthly_parts=True)
     assert interrupted

@@ -17,9 +17,9 @@ from market.backup.migration_copies import delete_old_copies
 from market.backup.taking import back_up
 from market.households.household import Household
 from market.office.changes.log_verification import verify_log
-from market.portal.people.accounts import Accounts, Role
 from market.storage.folder import Town
 from market.storage.records import Records
+from market.users.user_accounts import Accounts, Role
 from tests.market.backup.towns import restored
 from tests.market.service.duties.invoiced_month import invoices_of
 from tests.market.service.town import opened

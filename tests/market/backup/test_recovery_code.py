@@ -12,7 +12,7 @@ from identity import files
 from identity.backups.encryption import BackupKeyError, keys_in, new_key
 from identity.backups.recovery_code import RecoveryCode, stored_keys, typed_code
 from identity.backups.terminal import show_or_confirm
-from market.backup import archive
+from market.backup import tar_file
 from market.backup.encryption import make_key
 from market.backup.taking import back_up
 from market.backup.verifying import verify
@@ -75,7 +75,7 @@ def test_a_new_market_fails_a_check_and_warns_at_each_backup_until_its_code_is_t
 def test_the_file_and_the_typed_code_restore_a_market_on_a_new_computer(new, backups, tmp_path):
     town, code = new
     file = back_up(town, backups).file
-    assert "keys/backup.key" not in archive.read_manifest(file, keys=[code]).files
+    assert "keys/backup.key" not in tar_file.read_manifest(file, keys=[code]).files
     shutil.rmtree(town.path)
     restore = ("restore", file, tmp_path / "new", "--take-over")
     assert "does not open" in typing(new_key(), *restore).stderr

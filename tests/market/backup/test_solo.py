@@ -11,9 +11,9 @@ from unittest.mock import patch
 import pytest
 
 from market.backup import taking
-from market.backup.archive import BackupError
 from market.backup.lost_invoices import hold, resume
 from market.backup.taking import back_up
+from market.backup.tar_file import BackupError
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesHeld
 from market.households.appliances import OVER_MQTT, Appliance, ApplianceKind, ApplianceRun, RunStage
@@ -21,13 +21,14 @@ from market.households.household import Household
 from market.office.changes.log_verification import verify_log
 from market.office.homes.moves import Move, move
 from market.office.invoice_runs.report import last_run
-from market.portal.people.accounts import Accounts, Role
 from market.service.duties.private_trades import declared_trades
+from market.service.schedule import events_of
 from market.simulation.replay.holds import NODE, prepare_private_trades
-from market.storage.agenda import INCOMPLETE, Duty, events_of
+from market.storage.agenda import INCOMPLETE, Duty
 from market.storage.folder import Town
 from market.storage.last_backup import check_backup, note_backup
 from market.storage.settings import SettingsError
+from market.users.user_accounts import Accounts, Role
 from network.private.files import PayloadFiles
 from tests.market.backup.support import imported
 from tests.market.backup.towns import balance_nano, bank_files, deliver, june_town, restored

@@ -18,7 +18,8 @@ from market.households.household import Household
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.storage.agenda import Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.storage.membership import remote_membership

@@ -9,9 +9,9 @@ from typer.testing import CliRunner
 
 from identity.certificates import Authority
 from identity.credentials import to_pem
+from market.office.homes.manufacturer_vote import is_trusted
 from market.simulation.replay.simulated_meters import example_manufacturer
 from market.storage.clock import ReplayClock
-from market.storage.manufacturer_vote import is_trusted
 from tests.market.service.town import OPENS, make_town, start_s
 from tests.market.service.two_markets import endpoint_at, towns
 from tests.market.simulation.replay.days import TARIFF

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import step
+from market.agents.main_loop import step
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.wording import as_english
 from market.commands.home.evcc_setup import with_evcc

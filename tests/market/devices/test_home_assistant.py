@@ -12,8 +12,8 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import plan_slot
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import plan_slot
 from market.agents.ports import DeviceError, SetPoints
 from market.agents.simulated_house import Conditions, OneMassHouse
 from market.agents.store import MemoryStore

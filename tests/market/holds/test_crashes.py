@@ -10,7 +10,7 @@ import pytest
 from chaincode.api.records import encode
 from market.commands.purse import SETTINGS_FILE
 from market.holds import holds_pb2 as wire
-from market.holds.access import LedgerAccess, write_access
+from market.holds.connection_settings import LedgerAccess, write_access
 from tests.market.holds.support import twin
 from tests.market.holds.town import (
     CHAIN,

@@ -36,13 +36,13 @@ from market.home_app.page.settings import PageSettings
 from market.home_app.status import status_of
 from market.homes.community_solver import compile_solvers
 from market.local_time import day_start_s
-from market.portal.people.accounts import Accounts, Role
+from market.service.schedule import events_of
 from market.simulation.replay import town as replay_town
 from market.simulation.replay.network import network_of
-from market.storage.agenda import events_of
 from market.storage.folder import GATEWAY_CA
 from market.storage.membership import Membership
 from market.units import to_wh
+from market.users.user_accounts import Accounts, Role
 from network.client import connect
 from network.solo.start import create_ledger
 from tests.market.devices.rig import eventually

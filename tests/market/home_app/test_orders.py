@@ -8,7 +8,7 @@ from werkzeug.serving import make_server
 
 from chaincode.auction.messages import PageOfSlot
 from chaincode.auction.records import Order, Side
-from market.agents.batch import step
+from market.agents.main_loop import step
 from market.agents.pairing import SettledDay
 from market.home_app.folder import HomeFolder
 from market.home_app.link import MarketLink

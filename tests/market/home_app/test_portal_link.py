@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.live_balance import BalanceReport, Signal
 from market.agents.forecast.area_sun import AreaSun
 from market.agents.ports import Telemetry
 from market.agents.private.receipts import MeterReceipts

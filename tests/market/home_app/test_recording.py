@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from market.agents.batch import close_slots
+from market.agents.main_loop import close_slots
 from market.agents.ports import Telemetry
 from market.agents.wording import as_english
 from market.home_app.alone.process import AloneProcess, OwnSite

@@ -13,7 +13,7 @@ from market.meter_files import reader_process
 from market.meter_files.reader_process import MEGABYTE, read_apart
 from market.office.bank import service as bank
 from market.office.customers.home_table import read_home_table
-from market.storage.readings import file_import
+from market.readings import file_import
 from market.tariffs import sources
 
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux enforces a limit of memory")

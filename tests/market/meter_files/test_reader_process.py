@@ -22,8 +22,8 @@ from market.meter_files.reader_process import ReaderAway, read_apart
 from market.meter_files.tables.table import DataError, read_text
 from market.office.bank import service as bank
 from market.office.customers.home_table import read_home_table
-from market.storage.readings import file_import
-from market.storage.readings.inbox import hand_in, import_inbox
+from market.readings import file_import
+from market.readings.inbox import hand_in, import_inbox
 from market.tariffs import sources
 from market.tariffs.series import Wanted
 from tests.market.meter_files.support import apart, little_memory, on_linux, swollen

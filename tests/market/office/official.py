@@ -6,10 +6,10 @@ from datetime import date, datetime
 from market.office.customers.home_table import read_home_table
 from market.office.homes.importing import import_homes
 from market.office.invoice_runs.months import InvoiceRunContext
+from market.readings.split_import import take_split_file
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
 from market.storage.ledger import running_ledger
-from market.storage.readings.split_import import take_split_file
 from market.storage.settings import OFFICIAL_TEMPLATE
 from tests.market.meter_files.splits.samples import VIENNA, point_id, report_csv
 

@@ -14,10 +14,10 @@ from market.billing.bank.files import write_bank_files
 from market.commands.market.main import app as commands
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.folder import Town
+from market.users.user_accounts import Accounts
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY, issue, returned, sample_invoice
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.browsers import running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD
 

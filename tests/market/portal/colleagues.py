@@ -2,7 +2,7 @@
 
 import re
 
-from market.portal.people.permissions import ALL_PERMISSIONS
+from market.users.permissions import ALL_PERMISSIONS
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 
 INVITATION = {"permission": [each.value for each in ALL_PERMISSIONS], "password": PASSWORD}

@@ -15,7 +15,6 @@ from werkzeug.security import generate_password_hash
 from market.endpoint import Endpoint
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.simulation.replay.run import replay
@@ -23,6 +22,7 @@ from market.simulation.replay.town import open_town
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
 from market.storage.ledger import running_ledger
+from market.users.user_accounts import Accounts, Role
 from tests.market.simulation.replay.days import write_days
 
 PASSWORD = "three plain words"
@@ -118,7 +118,7 @@ def sign_in(app, portal):
 
     def sign_in(home, role=Role.HOME):
         name = f"{role}@{home}"
-        with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+        with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
             portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), name, PASSWORD, now_s=0)
         browser = app.test_client()
         assert browser.post("/sign-in", data={"name": name, "password": PASSWORD}).status_code == 303

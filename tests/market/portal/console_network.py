@@ -4,11 +4,11 @@ import time
 from contextlib import ExitStack, closing, contextmanager
 
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
+from market.users.user_accounts import Accounts
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network

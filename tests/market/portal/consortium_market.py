@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 
 from market.commands.market import example
 from market.commands.market.portal import portal_beside
-from market.portal.people.accounts import Accounts, Role
 from market.simulation.replay.network import running_network
 from market.simulation.replay.practice.customers import UTILITY
 from market.simulation.replay.simulated_meters import admit_manufacturers
@@ -19,6 +18,7 @@ from market.simulation.replay.utilities import (
     serving_hold_nodes,
 )
 from market.storage.folder import SETTINGS, Town
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.conftest import PASSWORD, patient_portal
 from tests.network.waiting import TIMEOUT_S, wait_for
 from wattloom.ports import free_address

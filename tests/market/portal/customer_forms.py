@@ -4,7 +4,7 @@ import html
 
 import pytest
 
-from market.storage.agenda import events_of
+from market.service.schedule import events_of
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service.town import OPENS, make_town
 

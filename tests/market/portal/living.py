@@ -6,13 +6,13 @@ from contextlib import AsyncExitStack, closing, contextmanager
 
 from market.commands.market.example import open_example
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.market import Market
 from market.service.run import run
 from market.service.views import keeping_views, open_views
 from market.storage.clock import ReplayClock
 from market.storage.ledger import running_ledger
+from market.users.user_accounts import Accounts
 from tests.market.portal.conftest import patient_portal
 from tests.market.simulation.replay.days import write_days
 

@@ -7,9 +7,9 @@ from contextlib import closing, contextmanager
 from werkzeug.datastructures import MultiDict
 
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.users.user_accounts import Accounts
 
 
 @contextmanager

@@ -6,9 +6,9 @@ from unittest.mock import patch
 
 from market.holds.errors import HoldNodeUnusable
 from market.portal.console.ledger import index_blocks
-from market.portal.people.accounts import Role
 from market.service.meters.simulated import simulated_folder
 from market.smart_meter.running import open_meter
+from market.users.user_accounts import Role
 from tests.market.portal.support import signed_in
 
 

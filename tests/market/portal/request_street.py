@@ -14,7 +14,6 @@ from unittest.mock import patch
 from market.households.household import Household
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
@@ -25,6 +24,7 @@ from market.storage.agenda import Duty
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
 from market.storage.ledger import running_ledger
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
 from tests.market.portal.key_forms import confirm
 from tests.market.service.duties.invoiced_month import CUSTOMERS
@@ -106,7 +106,7 @@ def request_street(path, *, kind="sharing", bob_owes_vat=False, stand_ins=False,
         stack.enter_context(closing(each))
         for each in (town.records(), open_views(town), Accounts(town.accounts_url))
     )
-    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+    with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
         for name in NAMES:
             accounts.accept(accounts.invite(Role.HOME, name, now_s=0), name, PASSWORD, now_s=0)
 

@@ -6,8 +6,8 @@ import pytest
 
 from market.agents import pairing
 from market.portal.home.custody import has_mandate
-from market.portal.people.accounts import Role
 from market.portal.people.throttle import Throttle, network_of
+from market.users.user_accounts import Role
 from tests.market.portal.paired_computer import Computer
 
 

@@ -6,17 +6,18 @@ import pytest
 from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
-from market.portal.people import account, codes
-from market.portal.people.accounts import MAX_GUEST_LINKS, Role
+from market.portal.people import account_page
+from market.users import totp
+from market.users.user_accounts import MAX_GUEST_LINKS, Role
 from tests.market.portal.conftest import PASSWORD
 
 
 @pytest.fixture
 def phone(monkeypatch):
     """An authenticator app: it knows the key that the portal shows, and tells codes."""
-    key = codes.new_key()
-    monkeypatch.setattr(account.codes, "new_key", lambda: key)
-    secret = b32decode(re.search("secret=([A-Z2-7]+)", codes.link(key, "ann")).group(1))
+    key = totp.new_key()
+    monkeypatch.setattr(account_page.codes, "new_key", lambda: key)
+    secret = b32decode(re.search("secret=([A-Z2-7]+)", totp.link(key, "ann")).group(1))
     return lambda steps=0: TOTP(secret, 6, SHA1(), 30).generate(time.time() + 30 * steps).decode()
 
 
@@ -113,7 +114,7 @@ def test_signing_out_ends_every_copy_of_the_cookie_and_no_other_device(app, sign
 
 
 def test_a_full_list_of_sign_outs_revives_no_session(app, sign_in, monkeypatch):
-    monkeypatch.setattr("market.portal.people.accounts.MAX_SIGN_OUTS", 2)
+    monkeypatch.setattr("market.users.user_accounts.MAX_SIGN_OUTS", 2)
     owner, copies = sign_in("home0001"), []
     for _ in range(4):
         copies.append(copy_of_cookie(app, owner))

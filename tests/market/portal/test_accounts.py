@@ -1,6 +1,6 @@
 import pytest
 
-from market.portal.people.accounts import INVITED_S, AccountError, Accounts, Role
+from market.users.user_accounts import INVITED_S, AccountError, Accounts, Role
 
 PASSWORD = "three plain words"
 

@@ -12,9 +12,9 @@ import pytest
 import requests
 from msgspec.structs import replace
 
-from market.portal.people.accounts import Role
-from market.portal.people.permissions import Permission
 from market.portal.people.throttle import Throttle
+from market.users.permissions import Permission
+from market.users.user_accounts import Role
 from tests.market.billing.bank.office import CUSTOMERS
 from tests.market.portal.api_client import caller, make_token
 from tests.market.portal.bank_office import COLLECTED, confirmed, open_office
@@ -33,7 +33,7 @@ EVA = {"name": "Eva Neu", "meter": "AT9", "address": "Weg 9, 4020 Linz", "since"
 
 @pytest.fixture
 def office(tmp_path, monkeypatch):
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     with ExitStack() as stack:
         made = open_office(stack, tmp_path, monkeypatch)
         made.boss = signed_in(made.app, made.portal, Role.STAFF, name="boss")

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 from market.households.appliances import RunStage
 from market.households.household import Household
 from market.portal.notices.due import FINDERS
-from market.portal.notices.subscriptions import Topic
+from market.users.subscriptions import Topic
 
 BARE = Household(home="bare", meter="bare")
 DRYER, RUN = "/home/appliances/dryer", "/home/appliances/dryer/run"

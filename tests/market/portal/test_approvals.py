@@ -8,9 +8,9 @@ import pytest
 from market.billing.invoicing.documents import read_issued
 from market.office.approval_requests.store import waiting_requests
 from market.office.approvals.service import ApprovalRefused, ApprovalService
-from market.portal.people.accounts import Role
-from market.portal.people.permissions import Permission
 from market.storage.records.change_log import ChangeAuthor, ChangeWay
+from market.users.permissions import Permission
+from market.users.user_accounts import Role
 from tests.market.billing.bank.office import CUSTOMERS
 from tests.market.portal.bank_office import (
     COLLECTED,
@@ -36,7 +36,7 @@ CREDIT = {"kind": "credit", "text": "Goodwill <b>", "amount": "20", "vat": "0", 
 
 @pytest.fixture
 def office(tmp_path, monkeypatch):
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     with ExitStack() as stack:
         made = open_office(stack, tmp_path, monkeypatch)
         require_approval(made.town, above=20)

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from market.households.consent import Purpose
-from market.portal.people.accounts import Role
 from market.storage.settings import TradingSettings
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, hidden_fields
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 
@@ -24,7 +24,7 @@ def invitation(portal, home, role=Role.HOME):
 
 
 def join(browser, address, **answers):
-    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+    with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
         assert browser.post(address, data={"name": "ann", "password": PASSWORD, **answers}).status_code == 303
 
 

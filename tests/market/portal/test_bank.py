@@ -17,15 +17,15 @@ import pytest
 from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.checks import FieldFault
 from market.billing.bank.collection import Collection, read_accounts, record_received
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.invoicing.months import on_days
+from market.corrections.decisions.late_invoicing import NO_READINGS
 from market.office.bank.bank_files import as_bank
-from market.office.invoice_runs.late_invoicing import NO_READINGS
 from market.office.invoice_runs.report import Held, RunReport, keep_run
 from market.office.invoice_runs.run import FROM_CUT_RUN
 from market.portal.notices.due import FINDERS
-from market.portal.notices.subscriptions import Topic
-from market.portal.people.accounts import Role
+from market.users.subscriptions import Topic
+from market.users.user_accounts import Role
 from network.solo.start import create_ledger
 from tests.market.billing.bank.office import issue
 from tests.market.billing.bank.statements import document, transfer

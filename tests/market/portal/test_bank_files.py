@@ -12,18 +12,19 @@ import pytest
 
 from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
-from market.billing.bank.orders import read_orders
+from market.billing.bank.payment_orders import read_orders
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.households.household import Household
 from market.portal.app import create_app
 from market.portal.notices.due import FINDERS
-from market.portal.notices.subscriptions import Topic
-from market.portal.people.accounts import Role
 from market.service.health.checks import town_checks
 from market.service.health.moment import CheckMoment
 from market.service.health.payments import check_payments
-from market.storage.agenda import Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty
 from market.storage.folder import SALT_KEY
+from market.users.subscriptions import Topic
+from market.users.user_accounts import Role
 from tests.market.backup.towns import WITH_BANKS, june_town, live, restored
 from tests.market.portal.conftest import with_ledger
 from tests.market.service.duties.invoiced_month import DAYS, invoices_of

@@ -4,8 +4,8 @@
 import re
 
 from market.agents.forecast.sharing_prices import SharingEstimate
-from market.portal.people.accounts import Role
 from market.portal.trading import books
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.living_portal import go_on, living, portal  # noqa: F401 - fixtures
 

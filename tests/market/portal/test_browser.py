@@ -31,7 +31,7 @@ def test_on_a_phone_today_follows_the_market_and_a_finger_reads_its_curves(chrom
 def test_on_a_phone_the_three_answers_are_visible_without_scrolling(chromium, address, locale, monkeypatch):
     """They even stay visible below a waiting neighbour."""
     waits = [Waiting("A neighbour is waiting", "Reply before noon", "/market/trades")]
-    monkeypatch.setattr("market.portal.waiting._waiting_for", lambda _home: waits)
+    monkeypatch.setattr("market.portal.open_decisions._waiting_for", lambda _home: waits)
     state = open_page(chromium, address, **PHONE).context.storage_state()
     page = chromium.new_context(**PHONE | {"locale": locale}, storage_state=state).new_page()
     page.goto(f"{address}/today")

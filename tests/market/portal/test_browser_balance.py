@@ -7,7 +7,7 @@ from axe_playwright_python.sync_playwright import Axe
 
 from market.agents.agent import Agent
 from market.households.consent import ON_JOINING
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.living import living_town

@@ -5,7 +5,7 @@ from axe_playwright_python.sync_playwright import Axe
 
 from chaincode.api.records import decode
 from market.billing.bills.statement import Statement
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.living import living_town

@@ -7,8 +7,8 @@ from contextlib import ExitStack
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 
-from market.portal.people.accounts import Role
-from market.portal.people.permissions import Permission
+from market.users.permissions import Permission
+from market.users.user_accounts import Role
 from tests.market.portal.bank_office import open_office, overpay, require_approval
 from tests.market.portal.browser_pages import chromium  # noqa: F401 - fixture
 from tests.market.portal.browsers import DESKTOP, PHONE, running_portal
@@ -40,7 +40,7 @@ def stack():
 @pytest.fixture
 def office(stack, tmp_path, monkeypatch):
     """A market in which ann has overpaid 50 euros, and refunds above 20 need a second person."""
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     made = open_office(stack, tmp_path, monkeypatch)
     made.carl = signed_in(made.app, made.portal, Role.STAFF, name="carl")
     in_thread(overpay, made.carl, 5_000)

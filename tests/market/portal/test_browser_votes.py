@@ -7,9 +7,9 @@ from axe_playwright_python.sync_playwright import Axe
 
 from market.portal.app import create_app
 from market.portal.notices.voters import tell_voters
-from market.portal.people.accounts import Role
-from market.portal.people.permissions import Permission
 from market.service.health.checks import town_checks
+from market.users.permissions import Permission
+from market.users.user_accounts import Role
 from tests.market.portal.browser_pages import chromium  # noqa: F401 - a fixture
 from tests.market.portal.browsers import PHONE, running_portal
 from tests.market.portal.conftest import PASSWORD

@@ -18,13 +18,15 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from market.backup.archive import BackupError, read_manifest
 from market.backup.printed_numbers import count_lost
+from market.backup.tar_file import BackupError, read_manifest
 from market.billing.bank.collection import read_accounts
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import pdf_of, read_issued
 from market.billing.invoicing.ranges import UnknownNumber, find_numbers
 from market.commands.market.main import app as commands
+from market.corrections.decisions.correcting_prices import plan_correction, save_correction
+from market.corrections.decisions.correction_effect import correction_effect
 from market.office.bank.bookkeeping import export_month
 from market.office.changes.change_log import command_user
 from market.office.customers.home_table import read_home_table
@@ -32,15 +34,13 @@ from market.office.homes.importing import import_homes
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import clerks_run, write_run
 from market.office.invoice_runs.single_documents import DocumentService
-from market.office.prices.correction_effect import correction_effect
-from market.office.prices.price_corrections import plan_correction, save_correction
-from market.portal.people.accounts import Role
+from market.readings.inbox import import_inbox
 from market.service.on_demand import answer_request
 from market.service.views import keeping_views
 from market.storage.folder import Town
-from market.storage.readings.inbox import import_inbox
 from market.storage.records.change_log import ChangeSubject
 from market.tariffs.price_lines import INSIDE
+from market.users.user_accounts import Role
 from tests.market.billing.papers import lacking, read_pdf
 from tests.market.office.official import UTILITY
 from tests.market.portal.conftest import PASSWORD, with_ledger

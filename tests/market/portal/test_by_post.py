@@ -13,14 +13,14 @@ from msgspec.structs import replace
 from pypdf import PdfReader
 
 from chaincode.api.records import encode
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.swiss import reference_of
 from market.billing.invoicing.documents import pdf_of
 from market.billing.letters import outbox
 from market.billing.letters.outbox import Mailing, MailState
 from market.office.documents import by_post
 from market.office.invoice_runs.report import Document, RunReport, keep_run
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.billing.bank.office import CUSTOMERS
 from tests.market.billing.bank.statements import transfer
 from tests.market.portal.bank_office import (

@@ -11,16 +11,16 @@ from io import BytesIO
 import pytest
 from msgspec.structs import force_setattr
 
-from market.backup.archive import read_manifest
 from market.backup.taking import back_up
+from market.backup.tar_file import read_manifest
 from market.households.household import Household
 from market.meter_files.splits.points import PointDirection
 from market.office.customers.lookup import customers_in_file
 from market.office.homes.importing import import_homes, one_row
-from market.portal.people.accounts import Role
 from market.storage.folder import Town
 from market.storage.on_demand import BillingRound, BillingRounds, keep_rounds
 from market.storage.records.points import PointValues
+from market.users.user_accounts import Role
 from tests.market.billing.papers import picture
 from tests.market.meter_files.splits.samples import metering_data, sdat
 from tests.market.portal.treasurer import init, portal, staff  # noqa: F401 - fixtures

@@ -13,12 +13,12 @@ from msgspec import structs
 
 from market.households.consent import Purpose
 from market.households.readings import Source
-from market.portal.people.accounts import Role
 from market.service.duties.bills import bill_day
 from market.simulation.replay.result import result_of
 from market.simulation.replay.run import replaying
 from market.simulation.replay.town import open_town
 from market.storage.folder import Town
+from market.users.user_accounts import Role
 from tests.market.firm_days import firm_trades
 from tests.market.portal.support import (
     own_portal,  # noqa: F401 - a fixture

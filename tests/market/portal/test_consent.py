@@ -6,7 +6,7 @@ import pytest
 
 from market.households.consent import ON_JOINING
 from market.households.readings import Reading, Source
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.living_portal import SUNDAY, go_on, living, portal  # noqa: F401 - fixtures
 

@@ -29,11 +29,11 @@ from market.portal.console.blocks import verdict_on
 from market.portal.console.ledger import index_blocks, read_ledger
 from market.portal.console.words import decoded, field_text
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
-from market.portal.people.visits import KEPT_S, Visit
 from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.users.user_accounts import Accounts, Role
+from market.users.visits import KEPT_S, Visit
 from network.consortium.effects import describe_effect
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
 from tests.market.portal.consortium import HOSTILE, OWED_NANO, client_of, make_consortium

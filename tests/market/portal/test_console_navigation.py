@@ -1,6 +1,6 @@
 import re
 
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 
 
 def navigation_of(page):

@@ -7,10 +7,10 @@ import pytest
 
 from market.portal.app import create_app
 from market.portal.console.ledger import index_blocks, learn_nodes
-from market.portal.people.accounts import Role
 from market.service.health.checks import town_checks
 from market.storage.folder import Town
 from market.storage.heartbeat import file_of
+from market.users.user_accounts import Role
 from network.client import Client
 from network.consortium import processes
 from tests.market.portal.conftest import with_ledger

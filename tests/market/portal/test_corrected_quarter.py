@@ -14,15 +14,15 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.invoicing.documents import pdf_of, read_issued
+from market.corrections.decisions.correcting_prices import plan_correction, save_correction
 from market.office.changes.change_log import command_user
 from market.office.documents.mailing import PostRoom
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.office.invoice_runs.single_documents import DocumentService
-from market.office.prices.price_corrections import plan_correction, save_correction
-from market.portal.people.accounts import Role
 from market.service.on_demand import answer_request
 from market.tariffs.price_lines import INSIDE
+from market.users.user_accounts import Role
 from tests.market.billing.papers import lacking, read_pdf
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.price_forms import portal_of

@@ -14,8 +14,8 @@ from market.billing.customers import Customer
 from market.commands.market.main import app as commands
 from market.households.household import Household
 from market.portal.office import uploads
-from market.portal.people.accounts import INVITED_S, Role
 from market.tariffs.invoice_lines import make_invoice
+from market.users.user_accounts import INVITED_S, Role
 from tests.market.billing.papers import issued_for, march
 from tests.market.meter_files.support import little_memory, on_linux, swollen
 from tests.market.portal.browsers import running_portal

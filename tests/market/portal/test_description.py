@@ -3,8 +3,8 @@ from typing import get_origin
 
 from jsonschema import Draft202012Validator
 
-from market.portal.answers import PageResponse
-from market.portal.people.accounts import Role
+from market.portal.responses import PageResponse
+from market.users.user_accounts import Role
 
 
 def test_every_page_has_its_figures_as_json_and_all_json_is_described(app, browser):

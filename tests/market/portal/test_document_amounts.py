@@ -20,19 +20,19 @@ from market.billing.bank.arrears import find_arrears
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.invoice_balances import with_balances
 from market.billing.bank.items import Receivables
-from market.billing.bank.orders import read_orders
-from market.billing.invoicing.corrections import standing_of
+from market.billing.bank.payment_orders import read_orders
 from market.billing.invoicing.documents import invoices_of, write_document
 from market.billing.invoicing.numbering import INVOICES_FOLDER, last_number
+from market.corrections.amounts.differences import standing_of
 from market.office.customers.lookup import customers_of
 from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.single_documents import DocumentService
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.tariffs.invoice_lines import NANO_PER_CENT, Invoice, InvoiceLine
+from market.users.user_accounts import Accounts, Role
 from tests.market.billing.bank.office import CUSTOMERS, TODAY, UTILITY, Office, empty
 from tests.market.billing.bank.statements import detail, entry
 from tests.market.billing.papers import issued_for, read_pdf

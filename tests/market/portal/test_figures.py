@@ -15,11 +15,11 @@ from market.commands.market.deposits import book_deposit
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.formats import rounded_parts
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.records import AccountMovement, Fact, MovementKind
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.tariffs.invoice_lines import NANO_PER_CENT
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.conftest import copy_of, with_ledger
 from tests.market.portal.consortium import client_of
 from tests.market.portal.support import follow_ledger, signed_in

@@ -3,7 +3,7 @@
 import pytest
 
 from market.portal.office.uploads import LONGEST_OFFICE_FORM, MAX_FIELDS, UPLOAD_PATHS
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 
 URL_ENCODED = "application/x-www-form-urlencoded"
 

@@ -6,7 +6,7 @@ import pytest
 
 from market.portal import form_results
 from market.portal.form_results import FormResult, FormResults
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import signed_in

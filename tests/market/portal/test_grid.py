@@ -13,9 +13,9 @@ from chaincode.services.records import EventRef
 from market.grid import operator
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.users.user_accounts import Accounts, Role
 from network.client import CommitUnknown
 from tests.market.portal.conftest import PASSWORD, with_ledger
 from tests.market.service.duties.grid_week import HOUR_S, at, serve, small_town

@@ -8,9 +8,9 @@ from msgspec import structs
 
 from chaincode.api.records import encode
 from market.billing.invoicing.documents import read_issued
-from market.portal.people.accounts import Role
 from market.service.health.bank import check_bank
 from market.service.health.moment import CheckMoment
+from market.users.user_accounts import Role
 from tests.market.portal.bank_office import COLLECTED, confirmed, open_office, run, signed_in, upload
 from tests.market.service.town import start_s
 

@@ -5,11 +5,11 @@ from contextlib import closing
 import pytest
 
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
+from market.readings.day_readings import readings_of
+from market.readings.inbox import import_inbox
 from market.service.views import open_views
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.inbox import import_inbox
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service.duties.support import changed, june, town_of
 from tests.market.service.town import FIRST, start_s, write_readings

@@ -8,7 +8,7 @@ import pytest
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 

@@ -13,11 +13,11 @@ from market.households.household import Household
 from market.households.readings import Source
 from market.office.homes.moves import Move, move
 from market.office.invoice_runs.report import RunReport, keep_run
-from market.portal.people.accounts import Role
 from market.service.duties.erasure import erase_due, erasure_day
 from market.simulation.replay.run import replay
 from market.simulation.replay.town import open_town
 from market.storage.settings import SettingsError
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD, copy_of
 from tests.market.portal.support import ERASE, exported, files_with
 from tests.market.service.town import write_readings

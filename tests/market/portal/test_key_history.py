@@ -13,9 +13,9 @@ from market.households.household import Household
 from market.portal.app import create_app
 from market.portal.console import key_history
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.users.user_accounts import Accounts, Role
 from network.application.rules import RuleBook
 from network.client import Client, Refused
 from network.gateway import GatewayThread

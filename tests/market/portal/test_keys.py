@@ -7,8 +7,8 @@ import pytest
 
 from identity.credentials import SigningKey
 from market.portal.home import custody
-from market.portal.people.accounts import Role
 from market.storage.key_faults import noted_homes
+from market.users.user_accounts import Role
 from network.client import CommitUnknown, NotSubmitted
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.key_forms import KNOWN, LIMITS, confirm, keys, revoke, take_over, town  # noqa: F401 - fixtures

@@ -10,9 +10,9 @@ import market.office
 import market.portal
 from market.billing.bank import account
 from market.billing.bank.journal import Doubt
-from market.billing.bills.correction_deadline import CORRECTION_DAYS
 from market.billing.letters.outbox import MailState
 from market.billing.letters.reminders import Hindrance
+from market.corrections.amounts.deadline import CORRECTION_DAYS
 from market.home_app.balance_link import BalanceStatus
 from market.office.partners.utilities import LINES
 from market.portal.community_words import CHECKS, MEMBERS, ON_DEMAND, SENTENCES, member_sentences

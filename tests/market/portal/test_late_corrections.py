@@ -6,9 +6,9 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
-from market.billing.invoicing.late_amounts import LateAmounts, LateCorrection
-from market.portal.people.accounts import Role
+from market.corrections.amounts.late_amounts import LateAmounts, LateCorrection
 from market.service.health.checks import town_checks
+from market.users.user_accounts import Role
 from tests.market.portal.bank_office import open_office, require_approval, run
 from tests.market.portal.conftest import QUICK_HASH
 from tests.market.portal.support import signed_in
@@ -23,7 +23,7 @@ BOB = replace(ANN, home="bob", amounts=LateAmounts(-500, -100))
 
 @pytest.fixture
 def office(tmp_path, monkeypatch):
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     with ExitStack() as stack:
         made = open_office(stack, tmp_path, monkeypatch)
         require_approval(made.town, above=20)

@@ -27,12 +27,12 @@ from market.portal.console.ledger import read_ledger
 from market.portal.console.words import field_label, is_binary, since
 from market.portal.context import Portal
 from market.portal.home.meter_certificates import state_of_request
-from market.portal.people.accounts import Accounts, Role
 from market.read_model import blocks
 from market.read_model.views import Views
+from market.readings.meter_enrolment import revoke_meter
 from market.service.views import open_views
 from market.simulation.replay.simulated_meters import certify_homes
-from market.storage.meter_enrolment import revoke_meter
+from market.users.user_accounts import Accounts, Role
 from network.client import Client, Refused
 from tests.market.portal.conftest import copy_of, with_ledger
 from tests.market.portal.consortium import client_of

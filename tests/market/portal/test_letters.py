@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.households.consent import Purpose, chosen
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.billing.bank.office import CUSTOMERS
 from tests.market.portal.bank_office import (
     COLLECTED,

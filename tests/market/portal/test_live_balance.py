@@ -5,7 +5,7 @@ import msgspec
 
 from market.agents import pairing
 from market.agents.agent import Agent
-from market.agents.control.balance import FRESH_S, BalanceAnswer, BalanceReport, Signal
+from market.agents.control.live_balance import FRESH_S, BalanceAnswer, BalanceReport, Signal
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore
 from market.home_app.balance_link import BalanceLink

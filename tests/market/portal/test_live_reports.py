@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from market.agents.control.balance import FRESH_S, BalanceReport, Signal
+from market.agents.control.live_balance import FRESH_S, BalanceReport, Signal
 from market.portal.home.live_reports import WRITES_PER_S, LiveReports
 from market.portal.people import throttle
 from market.storage.records import Records

@@ -13,8 +13,8 @@ from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
 from market.holds.folder import HoldFolder, HoldSettings
 from market.households.readings import Source
-from market.portal.people.accounts import Role
 from market.service.duties.erasure import erase_due
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.living import living_town
 from tests.market.portal.living_portal import SUNDAY, go_on, living, portal  # noqa: F401 - fixtures

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from market.portal.people.accounts import Role
+from market.office.mail import connected
 from market.service.mailing import keep_mailing
 from market.storage.folder import Town
-from market.storage.mail import connected
+from market.users.user_accounts import Role
 from tests.market.portal.customer_forms import confirm
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.support import files_with

@@ -14,8 +14,8 @@ from market.office.invoice_runs.progress import Job, save_job
 from market.office.invoice_runs.report import Held, RunReport, keep_run
 from market.portal.office.bank_files import faulty_field_name
 from market.portal.office.importing import column_name
-from market.portal.people.accounts import Role
 from market.service.health import work
+from market.users.user_accounts import Role
 from tests.market.meter_files.splits.samples import metering_data, point_id, sdat
 from tests.market.office.official import UTILITY
 from tests.market.portal.conftest import with_ledger

@@ -21,11 +21,11 @@ from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.money.shared_months import shared_months
 from market.portal.notices.sending import send_due
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
+from market.readings.split_months import month_slots
 from market.service.views import open_views
-from market.storage.readings.split_months import month_slots
 from market.storage.records.points import PointValues
+from market.users.user_accounts import Accounts, Role
 from tests.market.meter_files.splits.samples import VIENNA, community, point_id
 from tests.market.office import austrian_quarter as austria
 from tests.market.office.austria_by_hand import quarter_by_member

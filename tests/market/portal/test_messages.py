@@ -6,10 +6,10 @@ from datetime import date
 import pytest
 
 from market.portal.language import catalogue
-from market.portal.people.accounts import Role
 from market.storage.agenda import DONE, Duty, DutyResult, Event
 from market.tariffs.tariff import PRICES_PAGE
 from market.units import money_figure
+from market.users.user_accounts import Role
 from tests.market.portal.message_sources import modules_with_messages
 from wattloom.errors import WattloomError
 from wattloom.messages import Message, Remedy, figure, join_messages, joined, with_detail

@@ -10,10 +10,10 @@ import pytest
 from market.households.household import Household
 from market.households.readings import Source
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
+from market.readings.inbox import take_again
 from market.service.views import open_views
-from market.storage.readings.inbox import take_again
+from market.users.user_accounts import Accounts, Role
 from tests.market.meter_files.standards.samples import day, nem12, stream
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service.duties.support import june, town_of

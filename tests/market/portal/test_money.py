@@ -16,8 +16,8 @@ from market.portal import charts
 from market.portal.formats import adding_up
 from market.portal.money.home_bills import month_bills
 from market.portal.money.page import payment_name
-from market.portal.people.accounts import Role
 from market.read_model.records import AccountMovement, Fact, MovementKind
+from market.users.user_accounts import Role
 from tests.market.billing.papers import read_pdf, sample
 
 

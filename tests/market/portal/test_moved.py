@@ -12,7 +12,6 @@ import pytest
 from chaincode.accounts.records import Amount
 from market.backup.taking import back_up
 from market.portal.app import create_app
-from market.portal.people.accounts import Role
 from market.read_model.views import Views
 from market.service.contents import polled_faults
 from market.service.hosting import SilentHouses
@@ -22,6 +21,7 @@ from market.storage.clock import ReplayClock
 from market.storage.ledger import running_ledger
 from market.storage.read_model_lag import lag_of
 from market.studies.day.ledgers import AdjustableClock
+from market.users.user_accounts import Role
 from network.solo.folder import LedgerFolderError
 from tests.market.moving import successor_of, with_gateways
 from tests.market.portal.conftest import copy_of, patient_portal

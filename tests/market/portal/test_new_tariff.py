@@ -10,9 +10,9 @@ from typer.testing import CliRunner
 
 from market.commands.market.main import app as commands
 from market.portal.app import create_app
-from market.portal.people.accounts import Role
 from market.storage.clock import ReplayClock
 from market.storage.folder import SETTINGS, SIMULATED
+from market.users.user_accounts import Role
 from tests.market.office.official import UTILITY
 from tests.market.portal import price_forms
 from tests.market.portal.conftest import PASSWORD, copy_of, hidden_fields, with_ledger

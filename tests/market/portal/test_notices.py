@@ -10,10 +10,10 @@ from msgspec import structs
 
 from market.households.household import Household
 from market.households.readings import Reading, Source
+from market.office.mail import NoMailServer, connected
 from market.portal.notices.sending import send_due
-from market.portal.people.accounts import Role
-from market.storage.mail import NoMailServer, connected
 from market.storage.settings import SettingsError, parse_settings
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.support import exported, files_with

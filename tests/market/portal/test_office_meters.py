@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 
 from identity.credentials import to_pem
-from market.portal.people.accounts import Role
+from market.readings.meter_enrolment import trust_manufacturer
 from market.simulation.replay.simulated_meters import example_manufacturer
-from market.storage.meter_enrolment import trust_manufacturer
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import copy_of
 
 PAGE, MADE_S = "/office/meters", 1_700_000_000

@@ -9,8 +9,8 @@ from msgspec.structs import replace as changed
 
 from market.billing.customers import Customer
 from market.households.readings import Source
-from market.portal.people.accounts import Role
-from market.storage.readings.silent_meters import silent_meters
+from market.readings.silent_meters import silent_meters
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import copy_of, hidden_fields
 
 MOVE, METER = "/office/homes/home0001/move", "/office/homes/home0001/meter"

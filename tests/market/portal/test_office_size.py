@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from market.billing import index
 from market.billing.bank import open_books
-from market.billing.bank.planning import read_invoices
-from market.billing.bank.waiting import WaitingList, write_waiting
+from market.billing.bank.next_files import read_invoices
+from market.billing.bank.waiting_payments import WaitingList, write_waiting
 from market.billing.customers import Customer
 from market.households.household import Household
 from market.office.customers import search
@@ -17,8 +17,8 @@ from market.office.documents import invoice_list
 from market.office.documents.dispatch import Dispatch
 from market.office.invoice_runs.report import RunReport, keep_run
 from market.portal.office import invoices
-from market.portal.people.accounts import Role
 from market.service.health import checks
+from market.users.user_accounts import Role
 from tests.market.billing.bank.office import issue
 from tests.market.portal.api_client import caller, make_token
 from tests.market.portal.bank_office import COLLECTED, confirmed, open_office, signed_in, upload

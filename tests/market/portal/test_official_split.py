@@ -14,9 +14,9 @@ from typer.testing import CliRunner
 from market.commands.bill.main import app as bill_commands
 from market.office.invoice_runs.run import clerks_run
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.users.user_accounts import Accounts, Role
 from tests.market.meter_files.splits.samples import community, point_id, report_csv
 from tests.market.office.official import INSTALLED_S, MEMBERS, import_members, import_values, make_community
 from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger

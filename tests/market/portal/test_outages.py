@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 
 from market.portal.app import create_app
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.database import ViewDatabase
 from market.read_model.views import Views
 from market.service.health import checks
 from market.service.views import open_views
 from market.storage.folder import Town
 from market.storage.records import Records
+from market.users.user_accounts import Accounts, Role
 from tests.identity.postgres import running_postgres
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.support import signed_in

@@ -9,10 +9,10 @@ from msgspec import UNSET
 
 from market.billing.bank.collection import read_accounts
 from market.portal.home.agent_api import _facts
-from market.portal.people.accounts import Role
 from market.service.duties.registration import gather
 from market.service.views import keeping_views
 from market.units import NANO
+from market.users.user_accounts import Role
 from tests.market.service.several_tariffs import NOON_KWH, NOON_S, change, local_cents, put_noon, town_of
 from tests.market.service.town import FIRST, morning_after, opened
 from tests.market.service.two_markets import signed_in

@@ -23,9 +23,9 @@ from market.agents.private.desk import AskedOrder
 from market.holds.declarations import IN_BROWSER, TradeSide
 from market.households.household import HomeBattery
 from market.portal.home import moving
-from market.portal.people.accounts import Role
 from market.tariffs.spot import Spot
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
+from market.users.user_accounts import Role
 from network.client import Client as LedgerClient
 from network.client import Refused
 from tests.market.portal.conftest import hidden_fields

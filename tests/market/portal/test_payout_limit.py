@@ -31,16 +31,16 @@ from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.portal.app import create_app
-from market.portal.people.accounts import Role
-from market.portal.people.permissions import Permission
+from market.readings.inbox import import_inbox
 from market.service.health.moment import CheckMoment
 from market.service.health.payments import check_payments
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.on_demand import answer_request
 from market.storage.clock import ReplayClock
-from market.storage.readings.inbox import import_inbox
 from market.storage.records.change_log import ChangeAuthor, ChangeSubject, ChangeWay
+from market.users.permissions import Permission
+from market.users.user_accounts import Role
 from tests.market.billing.bank.office import ACCOUNTS, UTILITY
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.portal.bank_office import require_approval, run
@@ -211,7 +211,7 @@ def approve(browser, request):
 
 @pytest.fixture
 def building(town, monkeypatch):
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     monkeypatch.setattr("market.office.bank.bank_files.TIMEOUT_S", 30.0)
     with ExitStack() as stack:
         yield Building(town, stack)

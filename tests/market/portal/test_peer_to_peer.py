@@ -11,12 +11,12 @@ from msgspec import structs
 
 from market.agents.private.facts import TradingFacts
 from market.portal.money.home_bills import slot_figures
-from market.portal.people.accounts import Role
 from market.portal.tour.page import Demo, DemoState, Phase
 from market.portal.trading.books import order_slots
 from market.service.private_trading import desk_of
 from market.simulation.replay.run import replay
 from market.simulation.replay.town import open_town
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, copy_of
 from tests.market.portal.key_forms import revoke
 from tests.market.portal.order_forms import portal  # noqa: F401 - a fixture
@@ -69,7 +69,7 @@ def test_no_page_mentions_sharing_or_a_rebate(app, sign_in, form):
 
 
 def test_the_console_offers_a_charter_for_planning_only(app, portal):  # noqa: F811
-    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+    with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
         browser = signed_in(app, portal, Role.STAFF)
     page = text_of(browser.get("/console/charters"))
     assert "they plan in one session" in page
@@ -104,7 +104,7 @@ def test_a_family_that_joins_is_asked_whether_its_agent_may_order(browser, porta
     assert "under your pseudonym home0002. This can reveal when you are away." in text_of(page)
     assert "see the amount of each day's bill" in text_of(page)
     assert not re.search(r'name="orders"[^>]* checked', page.text)
-    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+    with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
         assert (
             browser.post(link, data={"name": "bea", "password": PASSWORD, "orders": answer}).status_code
             == 303
@@ -116,7 +116,7 @@ def test_a_family_that_joins_is_asked_whether_its_agent_may_order(browser, porta
 def test_a_guest_cannot_answer_for_the_family(browser, portal):  # noqa: F811
     link = f"/welcome/{portal.accounts.invite(Role.GUEST, 'home0002', now_s=int(time.time()))}"
     assert "place orders" not in browser.get(link).text
-    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+    with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
         assert (
             browser.post(link, data={"name": "gus", "password": PASSWORD, "orders": "no"}).status_code == 303
         )
@@ -130,7 +130,7 @@ def test_the_family_and_staff_see_why_an_agent_places_no_orders(app, portal, sig
     family.post("/home/away", data={"until": "2024-06-20"})
     for path in ("/market/trades", "/home"):
         assert "because you have paused it" in text_of(family.get(path))
-    with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+    with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
         staff = signed_in(app, portal, Role.STAFF)
     statuses = [home["order_status"] for home in staff.get("/homes.json").json["listed"]]
     assert statuses == ["ready", "paused", "not-agreed"]

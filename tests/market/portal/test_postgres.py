@@ -6,11 +6,11 @@ import pytest
 
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.simulation.replay import town as replayed_town
 from market.simulation.replay.run import replay
+from market.users.user_accounts import Accounts, Role
 from tests.identity.postgres import running_postgres
 from tests.market.portal.conftest import PASSWORD
 from tests.market.simulation.replay.days import write_days

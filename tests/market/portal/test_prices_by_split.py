@@ -12,19 +12,19 @@ from math import floor
 
 import pytest
 
-from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.documents import pdf_of, read_issued
+from market.corrections.amounts.differences import changes_of
 from market.office.approval_requests.store import ApprovalNeeded, reject_imports_of, waiting_requests
 from market.office.changes.change_log import SERVICE
 from market.office.invoice_runs.run import preview_run, write_run
 from market.portal.money.shared_months import shared_months
-from market.portal.people.accounts import Role
-from market.portal.people.permissions import Permission
 from market.portal.remedy_links import with_remedy
+from market.pricing.unmeant_prices import FORM_SOURCE, PricesUnconfirmed
 from market.storage.countries import EXAMPLE_SOURCE
 from market.storage.folder import Town
-from market.storage.own_prices import FORM_SOURCE, PricesUnconfirmed
 from market.storage.settings import OFFICIAL_TARIFF
+from market.users.permissions import Permission
+from market.users.user_accounts import Role
 from tests.market.billing.papers import read_pdf
 from tests.market.meter_files.splits.samples import VIENNA, community, point_id, report_csv
 from tests.market.office.austrian_quarter import TARIFF, change

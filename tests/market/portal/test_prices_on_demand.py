@@ -11,12 +11,12 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.invoicing.documents import read_issued
+from market.office.documents.bill_proofs import latest_invoice
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.portal.app import create_app
-from market.portal.people.accounts import Role
 from market.service.on_demand import answer_request
-from market.storage.proofs import latest_invoice
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD, with_ledger
 from tests.market.portal.price_forms import confirm, enter, faults, portal_of, preview_correction, rows_of
 from tests.market.service.on_demand_town import ANN, APRIL, BOB, evening, hand_in, town  # noqa: F401 - fixture

@@ -25,18 +25,18 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
 from market.negotiation.terms import Side
-from market.portal.people.accounts import Role
 from market.portal.trading.private_trades import DeclaredTrade
 from market.service.duties.bills import bill_day
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.private_trading import desk_of
+from market.service.schedule import events_of
 from market.service.views import keeping_views
-from market.storage.agenda import events_of
 from market.storage.clock import ReplayClock
 from market.storage.ledger import running_ledger
 from market.tariffs.private_energy import PrivateSlot
+from market.users.user_accounts import Role
 from tests.market.billing.papers import read_pdf
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.stored_trades import declared, paid_trade, text_of

@@ -18,7 +18,7 @@ from market.portal.trading.desk_figures import SITE, DeskSite, money_figures, tr
 from market.portal.trading.desk_wording import obstacle_sentence
 from market.portal.trading.private_trades import first_open_s
 from market.read_model.views import Views
-from market.smart_meter.reports import Readiness, ReceiptState
+from market.smart_meter.receipt_messages import Readiness, ReceiptState
 from tests.market.portal.conftest import hidden_fields
 
 NEW, HOUR_S = "/market/private/new", 3_600

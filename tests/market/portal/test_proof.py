@@ -8,8 +8,8 @@ import msgspec
 
 from market.billing.bills.proof import check_proof
 from market.portal.app import create_app
-from market.portal.people.accounts import Role
 from market.tariffs.home_choices import TariffChoice
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD, copy_of, with_ledger
 from tests.releases.shell import run
 

@@ -15,9 +15,9 @@ from market.agents import pairing
 from market.commands.market.main import app as commands
 from market.home_app.utility import NotAdmitted, PortalClient
 from market.portal.app import create_app
-from market.portal.people.accounts import Accounts, Role
 from market.portal.proxies import origin_of, pin_origin
 from market.storage.agenda import Event
+from market.users.user_accounts import Accounts, Role
 from tests.deploy.nginx import PROXY, is_listening, running_nginx
 from tests.market.home_app.harness import Program
 from tests.market.portal.browsers import running_chromium

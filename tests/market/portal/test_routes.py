@@ -24,11 +24,11 @@ from market.commands.market.main import app as commands
 from market.portal.app import PAGES, create_app
 from market.portal.context import Portal
 from market.portal.home import mandates
-from market.portal.people.accounts import OFFICE, Accounts, Role
-from market.portal.people.permissions import Permission
 from market.portal.people.throttle import Throttle
 from market.read_model.views import Views
 from market.service.views import open_views
+from market.users.permissions import Permission
+from market.users.user_accounts import OFFICE, Accounts, Role
 from network.client import Client
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY, issue, sample_invoice
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, copy_of, with_ledger
@@ -173,8 +173,8 @@ def site(town, tmp_path_factory):
     writer.add_attachment("customer.txt", CUSTOMER.name.encode())
     writer.write(pdf)
     with ExitStack() as stack:
-        stack.enter_context(patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH))
-        stack.enter_context(patch("market.portal.people.accounts._NOBODY", QUICK_HASH("nobody's")))
+        stack.enter_context(patch("market.users.user_accounts.generate_password_hash", QUICK_HASH))
+        stack.enter_context(patch("market.users.user_accounts._NOBODY", QUICK_HASH("nobody's")))
         stack.enter_context(patch("market.office.bank.bank_files.TIMEOUT_S", 30.0))
         databases = (town.records(), open_views(town), Accounts(town.accounts_url))
         records, views, accounts = (stack.enter_context(closing(each)) for each in databases)

@@ -13,9 +13,9 @@ from market.agents import pairing
 from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.store import Plan
 from market.grid.baselines import Baseline, DayProfile, digest_of
-from market.portal.people.accounts import Role
 from market.portal.today.pledges import pledge_because
 from market.storage.folder import GRID_OPERATOR
+from market.users.user_accounts import Role
 from network.client import Client
 from tests.market.agents.grid_promises import grid_of
 from tests.market.portal.key_forms import confirm, take_over, town  # noqa: F401 - a fixture

@@ -13,17 +13,17 @@ from typer.testing import CliRunner
 from identity.backups.recovery_code import RecoveryCode
 from market.commands.market.main import app as commands
 from market.commands.market.start import _first_page
+from market.corrections.decisions.correcting_prices import billed_prices
 from market.office.administration.community import save_community
 from market.office.cells import BadCells, CellProblem
 from market.office.changes.change_log import command_user
 from market.office.customers.lookup import customers_in_file
 from market.office.prices.editing import plan_prices, price_rows, save_prices, treasurers_form
-from market.office.prices.price_corrections import billed_prices
-from market.portal.people.accounts import Accounts, Role
 from market.portal.set_up.app import SetUp
 from market.portal.set_up.community import DETAILS, PRICES
 from market.storage.folder import Town
 from market.storage.new_market import DRAFT, finish_set_up
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.set_up_forms import FORMS, code_on
 
 

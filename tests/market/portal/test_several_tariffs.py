@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.customer_forms import town  # noqa: F401 - a fixture
 

@@ -1,4 +1,4 @@
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 
 
 def test_an_invited_person_chooses_a_password_and_sees_the_home(browser, portal):

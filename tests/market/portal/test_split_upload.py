@@ -12,12 +12,12 @@ from benchmarks.official_split import quarter
 from market.portal.context import Portal
 from market.portal.office import split_upload
 from market.portal.office.uploads import LONGEST_UPLOAD
-from market.portal.people.accounts import Accounts, Role
 from market.portal.server import PortalServer
 from market.read_model.views import Views
+from market.readings import inbox, split_import
+from market.readings.inbox import _sorting, import_inbox
 from market.service.views import open_views
-from market.storage.readings import inbox, split_import
-from market.storage.readings.inbox import _sorting, import_inbox
+from market.users.user_accounts import Accounts, Role
 from tests.deploy.nginx import running_nginx
 from tests.market.devices.rig import eventually
 from tests.market.meter_files.splits.samples import community, report_csv

@@ -16,8 +16,8 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
 from market.negotiation.terms import Side
-from market.portal.people.accounts import Role
-from market.storage.readings.incomplete_days import save_incomplete_days
+from market.readings.incomplete_days import save_incomplete_days
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import copy_of
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 from wattloom import DAY_S
@@ -68,7 +68,7 @@ def test_a_waiting_neighbour_is_shown_first_and_on_every_page_until_delivery_beg
     terms = {"energy_wh": 500, "price_nano_per_wh": 150_000, "delivery": range(now_s + 3_600, now_s + 7_200)}
     sent = other.offer(own.new_code(), Side.BUYER, at_s=now_s, **terms)
     own.put(structs.replace(sent, side=Side.SELLER, key=own.code_key()))
-    monkeypatch.setattr("market.portal.waiting.desk_of", lambda *_: own)
+    monkeypatch.setattr("market.portal.open_decisions.desk_of", lambda *_: own)
     browser = sign_in("home0001")
     above = browser.get("/today").text.partition('id="price-now"')[0]
     assert re.search(

@@ -12,13 +12,13 @@ import pytest
 from chaincode.auction.records import Side
 from market.households.readings import Reading, Source
 from market.portal.console.block_list import BlockRow
-from market.portal.people.accounts import Role
 from market.portal.tour.page import Demo, DemoSignIn, DemoState, Phase
 from market.portal.tour.picture import NewestBlocks
 from market.portal.tour.result import street_result
 from market.portal.tour.steps import Milestone
 from market.storage.agenda import Duty
 from market.storage.folder import Town
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import own_portal  # noqa: F401 - a fixture
 from tests.market.portal.walks import text_of

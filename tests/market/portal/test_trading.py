@@ -9,8 +9,8 @@ import pytest
 
 from market.billing.bills.proof import check_proof
 from market.billing.bills.statement import audit
+from market.office.documents.bill_proofs import prove_bills, stored_genesis_hash
 from market.portal.app import create_app
-from market.storage.proofs import prove_bills, stored_genesis_hash
 from tests.market.firm_days import firm_trades
 from tests.market.portal.conftest import billed_town, with_ledger
 from tests.market.portal.support import exported

@@ -16,15 +16,15 @@ from market.commands.market.main import app as commands
 from market.households.household import Household
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.database import LONGEST_NAME, passkeys
-from market.portal.database import accounts as accounts_table
 from market.portal.home.mandates import ASKED_AT_ONCE, FRESH_S, KnownMandates
-from market.portal.notices.subscriptions import Subscription
-from market.portal.people import codes
-from market.portal.people.accounts import AccountError, Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.records import Records
+from market.users import totp
+from market.users.database import LONGEST_NAME, passkeys
+from market.users.database import accounts as accounts_table
+from market.users.subscriptions import Subscription
+from market.users.user_accounts import AccountError, Accounts, Role
 from network.client import NotAnswered
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY
 from tests.market.portal.browsers import PHONE, running_chromium
@@ -36,7 +36,7 @@ from tests.market.service.town import make_town
 @pytest.fixture
 def office(tmp_path, monkeypatch):
     """A market without a ledger, whose homes are ann and bob."""
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     town = make_town(tmp_path / "town")
     records, views, accounts = town.records(), open_views(town), Accounts(town.accounts_url)
     app = create_app(Portal(town, records, Views(views), accounts, time.time, None))
@@ -149,7 +149,7 @@ def test_the_next_owner_of_a_name_inherits_no_passkey_and_no_notices(office):
 def test_a_sign_in_that_waits_for_its_code_ends_with_the_sessions(office):
     office.person("eva", Role.HOME, "ann")
     thief = office.app.test_client()
-    office.accounts.ask_for_codes("eva", codes.new_key())
+    office.accounts.ask_for_codes("eva", totp.new_key())
     thief.post("/sign-in", data={"name": "eva", "password": PASSWORD})
     assert thief.get("/sign-in/code").status_code == 200
     office.accounts.end_sessions("eva")

@@ -9,7 +9,7 @@ from chaincode.accounts.debts import DebtStatement
 from chaincode.accounts.records import DebtLine
 from market.commands.market.utilities import _show
 from market.office.partners import utilities
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 
 LINES = [
     DebtLine(contract="escrow", kind="energy", energy_wh=-10_000, amount_nano=-600_000_000),

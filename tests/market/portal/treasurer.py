@@ -8,10 +8,10 @@ from typer.testing import CliRunner
 
 from market.commands.market.main import app as commands
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.folder import Town
+from market.users.user_accounts import Accounts, Role
 
 
 def init(folder, *options):

@@ -6,13 +6,13 @@ from datetime import date
 import pytest
 
 from market.households.household import Household
+from market.readings.inbox import import_inbox
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.storage.clock import ReplayClock
 from market.storage.countries import EXAMPLE_KEY, ON_DEMAND_TARIFF, ON_DEMAND_TEMPLATE
 from market.storage.folder import Town
 from market.storage.ledger import running_ledger
-from market.storage.readings.inbox import import_inbox
 from tests.market.office.official import UTILITY
 from tests.market.service.town import start_s, write_readings
 

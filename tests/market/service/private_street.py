@@ -25,7 +25,6 @@ from market.holds.wallet import Wallet
 from market.households.household import Household
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service import backbone, hold_node
 from market.service.duties.opening import prepare
@@ -42,6 +41,7 @@ from market.simulation.sample_homes.measurements import read_homes
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
 from market.storage.own_servers import prepare_hold_node
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH, patient_portal
 from tests.market.service.town import FIRST, OPENS, start_s
 from tests.market.service.two_markets import endpoint_at, towns
@@ -220,7 +220,7 @@ async def street(path, kind="sharing", *, own_servers=False):
     measured = read_homes(data / "homes.csv", days=14)
     async with AsyncExitStack() as stack:
         stack.enter_context(patient_portal())
-        stack.enter_context(patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH))
+        stack.enter_context(patch("market.users.user_accounts.generate_password_hash", QUICK_HASH))
         tariff, days = TARIFF.replace("feed_in:", FEE), {"since": FIRST, "until": FIRST}
         made, engine = stack.enter_context(towns(path, clock, (tariff, tariff), days))
         more = [Household(home="bea", meter="h1", **days), Household(home="carl", meter="h2", **days)]

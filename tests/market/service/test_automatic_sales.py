@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from market.agents.ledger import exchange_over
-from market.home_app import joining
+from market.home_app import market_entry
 from market.home_app.folder import HomeFolder
 from market.home_app.link import MarketLink
 from market.home_app.page.app import unguarded_page
@@ -99,8 +99,8 @@ async def test_an_agent_at_home_waits_for_its_familys_purse_and_then_sells_by_it
         folder = HomeFolder.create(tmp_path / "home")
         with served(town.apps[0][1]) as url:
             settings = HomeSettings(portal=url)
-            folder.put_settings(joining.pair(folder, settings, code_of(portal.browser)))
-            assert joining.ask_for_mandate(folder, settings) == ""
+            folder.put_settings(market_entry.pair(folder, settings, code_of(portal.browser)))
+            assert market_entry.ask_for_mandate(folder, settings) == ""
             link = MarketLink(folder, folder.settings())
             process = HomeProcess(link, dry_run=False)
             trading, carl = process._trading, Family(unguarded_page(process._source()).test_client())

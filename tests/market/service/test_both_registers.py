@@ -15,19 +15,19 @@ from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.items import Receivables
 from market.billing.bills.proof import BillProof, check_proof
 from market.billing.invoicing.documents import invoices_of, read_issued
+from market.corrections.decisions.correcting_prices import billed_prices, plan_correction, save_correction
+from market.corrections.decisions.late_invoicing import add_late_correction
 from market.office.changes.change_log import _unseen_tariff, command_user, follow_files
-from market.office.invoice_runs.late_invoicing import add_late_correction
+from market.office.documents.bill_proofs import sealed_tariff
 from market.office.invoice_runs.run import write_run
-from market.office.prices.price_corrections import billed_prices, plan_correction, save_correction
 from market.office.prices.tariff_preview import _recent_bills
-from market.portal.people.accounts import Role
+from market.readings.file_import import take_file
 from market.service.duties.spot_prices import fetch_late_prices
 from market.storage.clock import ReplayClock
-from market.storage.proofs import sealed_tariff
-from market.storage.readings.file_import import take_file
 from market.tariffs import files
 from market.tariffs.sealed import digest_of
 from market.tariffs.tariff import Tariff
+from market.users.user_accounts import Role
 from tests.market.billing.papers import printed, table_rows
 from tests.market.office.invoice_runs.support import JULY_5, office_of
 from tests.market.portal.conftest import PASSWORD

@@ -13,10 +13,10 @@ from identity.errors import KeyFileError
 from market.backup.taking import back_up
 from market.backup.verifying import problems_of, verify
 from market.billing.bank.account_terms import read_terms as read_accounts
-from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
+from market.billing.bank.waiting_payments import WaitingList, read_waiting, write_waiting
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import invoices_of
-from market.billing.invoicing.terms import HomeTerms, read_terms, write_terms
+from market.billing.invoicing.invoice_terms import HomeTerms, read_terms, write_terms
 from market.office.invoice_runs.missed_days import first_closed_day
 from market.service import contents
 from market.service.health.checks import town_checks

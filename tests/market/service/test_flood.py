@@ -16,7 +16,8 @@ from identity.credentials import load_roots
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
 from market.service import run as service
-from market.storage.agenda import Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty
 from market.storage.folder import SETTINGS, Town
 from network.client import AsyncClient, NotSubmitted
 from network.gateway import Limits

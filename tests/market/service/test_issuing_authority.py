@@ -23,6 +23,7 @@ from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
 from market.households.household import Household
 from market.portal.home import custody
+from market.readings.meter_enrolment import late_officer
 from market.service import issuing_authority
 from market.service.issuing_authority import NewKeys, recertify, remove_root_key
 from market.service.key_replacement import replace_key
@@ -30,7 +31,6 @@ from market.service.renewal import RenewalRefused, RenewalResult, renew_keys
 from market.storage.clock import ReplayClock
 from market.storage.folder import METER_ADMIN, Town
 from market.storage.membership import Membership
-from market.storage.meter_enrolment import late_officer
 from market.storage.settings import TEMPLATE
 from network.chain.validator_key import ValidatorKey
 from network.client import Refused

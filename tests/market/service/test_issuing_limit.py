@@ -4,9 +4,9 @@ from datetime import timedelta
 
 from market.billing.bank.collection import Collection, read_accounts, record_received
 from market.households.household import Household
+from market.office.issuing_limit import fit_own_limit, read_issuer
 from market.service.payments import count_payments
 from market.storage.folder import SETTINGS, Town
-from market.storage.issuing_limit import fit_own_limit, read_issuer
 from market.units import NANO
 from tests.market.service.support import vote_for_limit
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings

@@ -19,9 +19,9 @@ from market.billing.invoicing import partner_documents
 from market.commands.bill.proof_report import _lines
 from market.commands.market import charters, utilities
 from market.households.household import Household
-from market.portal.people.accounts import Role
+from market.office.documents.bill_proofs import prove_bills
 from market.service.views import keeping_views
-from market.storage.proofs import prove_bills
+from market.users.user_accounts import Role
 from network.ledger_options import LedgerOptions
 from tests.calculations.joint_by_hand import net_debt
 from tests.market.portal.conftest import hidden_fields

@@ -22,9 +22,10 @@ from chaincode.metering.records import Period, PeriodRef
 from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
 from market.service.hosting import SilentHouses
+from market.service.schedule import events_of
 from market.simulation.replay.network import JumpingClock, make_network, running_network
 from market.simulation.replay.run import simulating
-from market.storage.agenda import WAITS, Duty, events_of
+from market.storage.agenda import WAITS, Duty
 from market.storage.folder import SIMULATED, Town
 from market.storage.ledger import endpoint_of
 from market.storage.membership import membership

@@ -11,11 +11,11 @@ from identity import files
 from identity.certificates import Authority
 from identity.credentials import AgentIdentity, SigningKey
 from market.households.household import Household
+from market.readings.meter_enrolment import late_officer
 from market.service.health.files import check_unfinished_keys
 from market.service.key_replacement import replace_key
 from market.service.renewal import RenewalRefused
 from market.storage.folder import OFFICERS, Town
-from market.storage.meter_enrolment import late_officer
 from network.client import Refused
 from tests.market.service.support import MANDATE, as_agent, authorise
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings

@@ -10,8 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.transactive.grid_records import DayLimits, GroupDay, GroupPlan, Limited, Window
-from market.agents.control.balance import BalanceReport, Room
 from market.agents.control.balance_history import DayFlow
+from market.agents.control.live_balance import BalanceReport, Room
 from market.agents.ports import Telemetry
 from market.grid.limits import set_group, state_limits
 from market.households.household import Household

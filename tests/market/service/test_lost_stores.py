@@ -13,13 +13,14 @@ from market.billing.bills.key import BillingError
 from market.office.bank.bank_files import write_ready
 from market.office.customers.second_person import is_needed
 from market.office.invoice_runs.run import write_run
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.health.checks import town_checks
 from market.service.on_demand import answer_request
+from market.service.schedule import events_of
 from market.service.views import keeping_views, open_views
-from market.storage.agenda import DONE, Duty, events_of
+from market.storage.agenda import DONE, Duty
 from market.storage.read_model_lag import lag_of
+from market.users.user_accounts import Accounts
 from network.solo.folder import LedgerFolderError
 from tests.market.meter_files.splits.samples import community
 from tests.market.office import official

@@ -17,7 +17,7 @@ from market.service.duties.order_amounts import read_exposures
 from market.service.duties.registration import gather
 from market.service.market import HostedLedger
 from market.storage.folder import SETTINGS, Town
-from market.storage.records.changes import Owner
+from market.storage.records.transaction import Owner
 from tests.market.service.town import FIRST, HOMES, make_town, opened, start_s
 from tests.market.storage.editing import with_kind
 

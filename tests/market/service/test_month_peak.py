@@ -15,12 +15,12 @@ from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.home.agent_api import _peak_wh
 from market.portal.money.home_bills import slot_figures
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.simulation.replay.houses import MeasuredHouses
 from market.simulation.replay.run import simulating
 from market.simulation.sample_homes.measurements import read_homes
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.request_street import DAY, request_street
 from tests.market.portal.request_street import TARIFF as STREET_TARIFF
@@ -76,7 +76,7 @@ async def test_a_car_is_steered_over_a_restart_and_a_new_month_to_the_peak_that_
         records.put_readings(start_s(SINCE) - 48 * HOUR_S, {"ann": usual}, source=Source.LIVE)
     with (
         closing(Accounts(town.accounts_url)) as accounts,
-        patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH),
+        patch("market.users.user_accounts.generate_password_hash", QUICK_HASH),
     ):
         accounts.accept(accounts.invite(Role.HOME, "ann", now_s=0), "ann", PASSWORD, now_s=0)
 

@@ -11,12 +11,12 @@ import pytest
 from market.households.household import Household
 from market.households.readings import Source
 from market.office.invoice_runs.run import write_run
-from market.portal.people.accounts import Role
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.file_import import take_file
-from market.storage.readings.inbox import import_inbox
-from market.storage.readings.replacing import ClerksWord
+from market.readings.day_readings import readings_of
+from market.readings.file_import import take_file
+from market.readings.inbox import import_inbox
+from market.readings.replacing import ClerksWord
 from market.storage.records.tables import file_imports
+from market.users.user_accounts import Role
 from tests.market.office.invoice_runs.support import JULY_5, office_of
 from tests.market.portal.conftest import hidden_fields
 from tests.market.service.duties.support import bill, june, town_of
@@ -81,7 +81,7 @@ def test_hours_that_have_not_come_are_left_out_until_they_have(town, records, tm
     file = write_readings(tmp_path / "today.csv")
     for hours in (9, 24):
         now_s = start_s(FIRST) + hours * 3_600
-        monkeypatch.setattr("market.storage.readings.file_import._market_s", lambda *_, now_s=now_s: now_s)
+        monkeypatch.setattr("market.readings.file_import._market_s", lambda *_, now_s=now_s: now_s)
         left_out = take_file(town, records, file).left_out
         assert ["from 2024-06-02 09:00 on are left out" in str(each) for each in left_out] == [True] * (
             hours < 24

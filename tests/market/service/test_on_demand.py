@@ -7,15 +7,18 @@ from datetime import UTC, date, datetime
 import pytest
 from msgspec.structs import replace
 
+from market.corrections.decisions.late_invoicing import decision_on, preview_of
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.changes.change_log import command_user
-from market.office.invoice_runs.late_invoicing import decision_on, preview_of
 from market.office.invoice_runs.months import NOT_FINAL, NOT_SHARED, InvoiceRunContext
 from market.office.invoice_runs.run import preview_run, write_run
 from market.office.invoice_runs.tariff_entry import note_opened
 from market.office.invoice_runs.waiting_days import waiting_days
 from market.office.prices.editing import save_prices
 from market.read_model.views import Views
+from market.readings import inbox
+from market.readings.inbox import import_inbox
+from market.readings.provisional import ProvisionalDays, provisional_days
 from market.service.health.checks import town_checks
 from market.service.health.moment import CheckMoment
 from market.service.health.work import check_days
@@ -23,9 +26,6 @@ from market.service.on_demand import ERASED, answer_request
 from market.service.views import open_views
 from market.storage.agenda import Duty, Event
 from market.storage.on_demand import read_rounds
-from market.storage.readings import inbox
-from market.storage.readings.inbox import import_inbox
-from market.storage.readings.provisional import ProvisionalDays, provisional_days
 from market.storage.refusals import ChangeTooLate
 from tests.market.meter_files.splits.samples import metering_data, sdat
 from tests.market.office.official import UTILITY

@@ -8,7 +8,8 @@ from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.service.duties.registration import gather, usual_mandate
 from market.service.duties.sessions import agree_on_day
-from market.storage.agenda import Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty
 from tests.market.agents.plan.support import HOMES
 from tests.market.service.town import FIRST, OPENS, make_town, opened, start_s
 from wattloom import DAY_S

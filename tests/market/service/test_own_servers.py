@@ -20,7 +20,7 @@ from market.service.duties.masked_session import prepares_plans
 from market.service.health.mechanisms import mechanisms
 from market.service.health.receipt_checks import RECEIPTS
 from market.service.hold_node import HOLD_NODES
-from market.smart_meter.reports import Readiness, ReceiptState
+from market.smart_meter.receipt_messages import Readiness, ReceiptState
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.storage.own_servers import HOLD_NODE, offers_private_trades, runs_backbone, runs_hold_node

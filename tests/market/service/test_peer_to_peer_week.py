@@ -25,7 +25,8 @@ from market.billing.bills.proof import check_proof
 from market.billing.bills.statement import audit
 from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
-from market.portal.people.accounts import Role
+from market.office.documents.bill_proofs import latest_invoice, prove_bills
+from market.readings.file_import import take_file
 from market.service.duties.gate_orders import order_before
 from market.service.hosting import SilentHouses
 from market.service.market import Market
@@ -37,9 +38,8 @@ from market.storage.clock import ReplayClock
 from market.storage.folder import SETTINGS, SIMULATED, Town
 from market.storage.ledger import endpoint_of
 from market.storage.membership import membership
-from market.storage.proofs import latest_invoice, prove_bills
-from market.storage.readings.file_import import take_file
 from market.storage.settings import TEMPLATE
+from market.users.user_accounts import Role
 from network.consortium.governance import administrator
 from tests.calculations import peer_to_peer_by_hand as by_hand
 from tests.chaincode.metering.stand_ins_by_hand import missed_abroad, outcomes_by_hand

@@ -22,20 +22,20 @@ from market.billing.invoicing.numbering import Gap, write_gap
 from market.commands.market.main import app as market_commands
 from market.holds.errors import NodeSilent
 from market.holds.wallet import SECRET_FILE, Wallet
-from market.home_app import joining
+from market.home_app import market_entry
 from market.home_app.folder import HomeFolder
 from market.home_app.link import MarketLink
 from market.home_app.page.app import unguarded_page
 from market.home_app.run import HomeProcess
 from market.home_app.settings import HomeSettings
 from market.households.household import Household
+from market.readings.meter_enrolment import certified_meter
 from market.service.duties.private_trades import declared_trades
 from market.service.key_replacement import replace_key
 from market.service.meters.simulated import simulated_folder
 from market.service.private_trading import HostedTraders, TradingFailed, desk_of
 from market.simulation.replay.holds import give_money, play_neighbour, prepare_private_trades
 from market.storage.folder import Town
-from market.storage.meter_enrolment import certified_meter
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.paired_computer import code_of
 from tests.market.portal.private_pages import auditor_of, check_settlement_names_no_meter, escrow_totals
@@ -357,8 +357,8 @@ async def test_an_agent_at_home_buys_with_its_own_wallet_once_the_family_confirm
         with served(town.apps[0][1]) as url:
             lfdi = certified_meter(north.records, household).lfdi
             settings = HomeSettings(portal=url, meter_folder=str(simulated_folder(north.town, lfdi)))
-            folder.put_settings(joining.pair(folder, settings, code_of(portal.browser)))
-            assert joining.ask_for_mandate(folder, settings) == ""
+            folder.put_settings(market_entry.pair(folder, settings, code_of(portal.browser)))
+            assert market_entry.ask_for_mandate(folder, settings) == ""
             link = MarketLink(folder, folder.settings())
             process = HomeProcess(link, dry_run=False)
             trading, carl = process._trading, Family(unguarded_page(process._source()).test_client())

@@ -11,10 +11,10 @@ from chaincode.auction.records import Slot
 from market.agents.forecast.history import expected_of
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
+from market.readings.file_import import take_file
 from market.service.duties.slots import live_slot
 from market.service.run import run
 from market.storage.agenda import Duty, Event
-from market.storage.readings.file_import import take_file
 from tests.market.service.town import FIRST, HOMES, OPENS, make_town, opened, start_s, write_readings
 
 ANN = Household(home="ann", meter="AT1", feed_in_meter="AT9", battery=HomeBattery(capacity_kwh=5, power_kw=2))

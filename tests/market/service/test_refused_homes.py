@@ -99,7 +99,7 @@ async def test_a_new_home_beyond_the_issuing_limit_is_billed_and_gets_its_credit
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr("market.service.duties.registration.HOMES_OWED", 2)
-    monkeypatch.setattr("market.storage.issuing_limit.HOMES_OWED", 2)
+    monkeypatch.setattr("market.office.issuing_limit.HOMES_OWED", 2)
     town = make_town(tmp_path / "town")
     async with opened(town) as market:
         own = Authority.load(town.keys / "ca")

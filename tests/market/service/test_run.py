@@ -8,7 +8,8 @@ from chaincode.metering.records import PeriodRef
 from market.billing.bills.settlement import make_statements
 from market.service.health.work import failing_duties
 from market.service.run import DUTIES, run
-from market.storage.agenda import Duty, NoteKind, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty, NoteKind
 from market.storage.folder import SIMULATED
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
 from tests.releases.shell import attempt

@@ -20,11 +20,11 @@ from market.home_app.checks import checker
 from market.home_app.checks.results import Outcome
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
+from market.office.documents.bill_proofs import latest_invoice
 from market.office.invoice_runs.run import write_run
 from market.service.duties.bills import bill_day
 from market.service.duties.spot_prices import set_prices
 from market.storage.clock import ReplayClock
-from market.storage.proofs import latest_invoice
 from tests.market.billing.several_tariffs import BY_DEFAULT, energy_cents
 from tests.market.home_app.checks.rig import running
 from tests.market.office.invoice_runs.support import JULY_5, office_of

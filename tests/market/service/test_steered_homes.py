@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from market.agents import batch
+from market.agents import main_loop
 from market.agents.ports import DeviceError
 from market.agents.simulated import SimulatedDevices
 from market.executor import Executor
@@ -154,11 +154,11 @@ async def test_a_day_through_the_planner_uses_the_battery_as_a_replay_does(stree
     street.host("ann")
     street.records.put_readings(at(-24), {"ann": day_of(store, -24)}, source=Source.LIVE)
     replayed = started(ledger, store, 0)
-    batch.observe([replayed], at(0))
+    main_loop.observe([replayed], at(0))
     for hour in range(24):
-        await batch.begin_slot([replayed], at(hour))
-        batch.live_through([replayed], at(hour))
-    batch.close_slots([replayed], at(24))
+        await main_loop.begin_slot([replayed], at(hour))
+        main_loop.live_through([replayed], at(hour))
+    main_loop.close_slots([replayed], at(24))
 
     while street.now_s < at(24):
         await street.tick(0)  # steer by the plan that the last tick has asked for

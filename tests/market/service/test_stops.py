@@ -12,24 +12,24 @@ from types import SimpleNamespace
 
 import pytest
 
-from market.agents import batch
+from market.agents import main_loop
 from market.agents.agent import Agent
-from market.agents.alone import relive_alone
 from market.agents.forecast.outlook import day_problems
 from market.agents.ledger import StandaloneLedger
+from market.agents.without_community import relive_alone
 from market.homes.many_homes import ManyHomes
 from market.homes.shards import plan_in_shards
 from market.households.household import HomeBattery, Household
+from market.pricing.exchange_prices import ask_late
+from market.readings import inbox
+from market.readings.estimates import estimate_day
+from market.readings.file_import import take_file
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import _make_baselines
 from market.service.run import DUTIES, SKIPPED, run
 from market.simulation.sample_homes.synthetic import synthetic_community
 from market.storage.agenda import Duty
 from market.storage.clock import LiveClock
-from market.storage.exchange_prices import ask_late
-from market.storage.readings import inbox
-from market.storage.readings.estimates import estimate_day
-from market.storage.readings.file_import import take_file
 from tests.market.service.town import FIRST, HOMES, OPENS, make_town, opened, start_s, write_readings
 from wattloom.health import Part
 from wattloom.processes import run_until_stopped
@@ -138,9 +138,9 @@ LONG_WORK = {
     "late spot prices": lambda it: ask_late(it.town, [FIRST]),
     "savings": lambda it: relive_alone(it.records.households(), it.ledger, it.records, FIRST),
     "baselines": lambda it: _make_baselines(it, FIRST, [], {}),
-    "reading devices": lambda it: batch.observe(it.agents, start_s(FIRST)),
-    "steering devices": lambda it: batch.steer(it.agents, start_s(FIRST)),
-    "plans": lambda it: batch.plan_slot(it.agents, start_s(FIRST)),
+    "reading devices": lambda it: main_loop.observe(it.agents, start_s(FIRST)),
+    "steering devices": lambda it: main_loop.steer(it.agents, start_s(FIRST)),
+    "plans": lambda it: main_loop.plan_slot(it.agents, start_s(FIRST)),
     "a session's problems": lambda it: day_problems(
         it.agents, it.settings.slots_of(FIRST), at_s=start_s(FIRST)
     ),

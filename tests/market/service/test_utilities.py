@@ -19,12 +19,12 @@ from chaincode.auction.records import OrderTerms, Request, Side
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.commands.market import utilities
 from market.commands.market.showing import _debts
-from market.portal.people.accounts import Role
 from market.read_model.views import Views
 from market.service.duties.orders import place_orders
 from market.service.duties.registration import gather
 from market.service.duties.settlement_mode import with_gain_cap
 from market.service.views import keeping_views, open_views
+from market.users.user_accounts import Role
 from network.client import Refused
 from tests.calculations import two_utilities as by_hand
 from tests.calculations.two_utilities import Deal, Prices, cents

@@ -13,7 +13,8 @@ from market.service.duties.opening import open_days, prepare
 from market.service.duties.registration import gather
 from market.service.hosting import SilentHouses
 from market.service.market import Market
-from market.storage.agenda import Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty
 from market.storage.clock import LiveClock, ReplayClock
 from market.storage.folder import Town
 from market.storage.ledger import running_ledger

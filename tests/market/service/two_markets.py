@@ -12,7 +12,6 @@ from market.endpoint import Endpoint
 from market.households.household import Household
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
@@ -22,6 +21,7 @@ from market.storage.clock import NS, ReplayClock
 from market.storage.folder import Town
 from market.storage.membership import remote_membership
 from market.storage.settings import TEMPLATE
+from market.users.user_accounts import Accounts, Role
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine
 from network.solo.start import create_ledger
@@ -113,7 +113,7 @@ def signed_in(market, role=Role.STAFF, home="ann"):
     ):
         ledger = getattr(market, "endpoint", None) or endpoint_at(town, market.clock)
         portal = Portal(town, market.records, Views(views), accounts, market.clock.seconds, lambda: ledger)
-        with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+        with patch("market.users.user_accounts.generate_password_hash", QUICK_HASH):
             accounts.accept(
                 accounts.invite(role, home * (role is Role.HOME), now_s=0), name, PASSWORD, now_s=0
             )

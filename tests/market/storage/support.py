@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from identity.credentials import load_roots
 from market.endpoint import Endpoint
 from market.office.customers.lookup import tariff_choices
-from market.storage.proofs import prove_bills
+from market.office.documents.bill_proofs import prove_bills
 
 METERS = {"ann": "AT1", "bob": "AT2", "cleo": "AT3"}
 

@@ -7,9 +7,9 @@ from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from identity.parsing import parse
 from market.households.household import Household
+from market.readings.meter_enrolment import relayer
 from market.service.duties.opening import open_days
 from market.storage.folder import METER_RELAY, Town
-from market.storage.meter_enrolment import relayer
 from market.storage.refusals import NameTaken
 from tests.market.service.town import OPENS, make_town, opened, start_s
 

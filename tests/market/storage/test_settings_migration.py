@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 from structlog.testing import capture_logs
 
+from market.pricing.exchange_prices import days_to_correct
 from market.storage import settings_migration
-from market.storage.exchange_prices import days_to_correct
 from market.storage.folder import SETTINGS, Town
 from market.storage.settings import SettingsError
 from market.storage.settings_migration import CHOICES, RETIRED, SettingsNotMigrated

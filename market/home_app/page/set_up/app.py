@@ -9,7 +9,7 @@ from werkzeug.local import LocalProxy
 from market.home_app.addon.home import AddonHome
 from market.home_app.page.app import unguarded_page
 from market.home_app.page.ingress import put_behind_ingress
-from market.home_app.page.set_up import steps, views, wording
+from market.home_app.page.set_up import routes, steps, wording
 from market.home_app.page.status import PageBackend
 
 LONGEST_FORM: Final = 32 * 1024
@@ -27,7 +27,7 @@ def create_addon_page(home: AddonHome, supervisor: str) -> Flask:
     app.extensions[steps.EXTENSION] = home
     app.jinja_env.globals.update(wording.WORDS)
     put_behind_ingress(app, supervisor)
-    app.register_blueprint(views.bp)
+    app.register_blueprint(routes.bp)
 
     @app.before_request
     def require_agent() -> ResponseReturnValue | None:

@@ -11,7 +11,7 @@ from market.agents.wording import as_english
 from market.devices.check import DeviceCheck
 from market.devices.check_report import CheckReport
 from market.home_app.addon.home import AddonHome, Stage
-from market.portal.answers import show
+from market.portal.responses import show
 from wattloom.messages import Text
 
 EXTENSION: Final = "add-on"

@@ -17,8 +17,8 @@ import msgspec
 from identity import files
 from market.billing.invoicing.documents import read_issued
 from market.local_time import day_start_s, time_zone
+from market.office.current_day import market_today
 from market.office.customers.lookup import CUSTOMERS
-from market.office.today import market_today
 from market.simulation.replay.practice import bank, meter_files
 from market.simulation.replay.practice.customers import FIRST_DAY, UTILITY, spreadsheet
 from market.simulation.replay.town import whole_folder

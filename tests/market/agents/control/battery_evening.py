@@ -6,8 +6,8 @@ from itertools import groupby
 import numpy as np
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, plan_slot
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots, plan_slot
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
 from market.devices.guard import Guard

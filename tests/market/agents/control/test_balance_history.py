@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.control.balance import BalanceAggregator, BalanceReport, UsualSlot
 from market.agents.control.balance_history import BalanceHistory, DayFlow
+from market.agents.control.live_balance import BalanceAggregator, BalanceReport, UsualSlot
 from market.agents.forecast.community import UsualFlow
 from market.agents.forecast.followers import followers_of
 from market.agents.ledger import NoCommunity

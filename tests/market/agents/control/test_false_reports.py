@@ -5,7 +5,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from market.agents.control.balance import BalanceAggregator, BalanceReport, MeteredLimit, Room
+from market.agents.control.live_balance import BalanceAggregator, BalanceReport, MeteredLimit, Room
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.targets import Levels, PowerBounds
 from market.agents.ports import Telemetry

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from market.agents.control.alone_battery import AloneBattery, Follower
-from market.agents.control.balance import BalanceAggregator, BalanceReport, Room, Signal, UsualSlot
 from market.agents.control.levels import Levels
+from market.agents.control.live_balance import BalanceAggregator, BalanceReport, Room, Signal, UsualSlot
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.targets import PowerBounds, targets_of
 from market.agents.forecast.community import UsualFlow

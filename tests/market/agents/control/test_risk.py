@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.control.risk import levels_at_mean_value
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots, live_through, observe, plan_slot
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore
 from market.home_app.alone.tariff import OwnTariff, PricePeriod

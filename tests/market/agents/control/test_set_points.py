@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from market.agents.control.balance import FRESH_S, BalanceReport, Signal
 from market.agents.control.levels import Levels
+from market.agents.control.live_balance import FRESH_S, BalanceReport, Signal
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.slot_energy import SlotEnergy
 from market.agents.control.targets import ObligationTargets, PowerBounds, Readiness

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from market.agents.control.balance import BalanceAggregator, BalanceReport, Signal
+from market.agents.control.live_balance import BalanceAggregator, BalanceReport, Signal
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.slot_energy import SlotEnergy
 from market.agents.control.targets import CarTargets, Levels, ObligationTargets, PowerBounds

@@ -11,16 +11,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from market.agents.batch import step
-from market.agents.control.balance import Signal
+from market.agents.control.live_balance import Signal
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.switching import ModeChoice
 from market.agents.control.targets import PowerBounds
 from market.agents.grid.promises import PromiseVerdict
+from market.agents.main_loop import step
 from market.agents.pairing import HomeEquipment
 from market.agents.ports import SetPoints
 from market.agents.simulated import SimulatedDevices
-from market.devices.limits import within_limits
+from market.devices.safety_limits import within_limits
 from market.households.devices import CarWish, DeviceState, HomeCar
 from market.households.household import HomeBattery, Household
 from tests.market.agents.control import noon

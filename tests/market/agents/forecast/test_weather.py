@@ -1,8 +1,8 @@
 import numpy as np
 import pytest
 
-from market.agents.batch import plan_slot
 from market.agents.forecast.weather import outdoor_with, sun_with
+from market.agents.main_loop import plan_slot
 from market.agents.ports import DeviceError, Weather
 from market.agents.simulated import SimulatedDevices
 from tests.market.agents.support import ANN, at, ledger, started, store_of  # noqa: F401 - a fixture

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from chaincode.services.records import Call, Service
 from market.agents.agent import Agent
-from market.agents.batch import begin_slot, close_slots, live_through, observe, plan_slot
 from market.agents.control.override import Button, Override
 from market.agents.grid.promises import AgentPromise
 from market.agents.ledger import Exchange
+from market.agents.main_loop import begin_slot, close_slots, live_through, observe, plan_slot
 from market.agents.orders.demand import OrderSlot, orders_by_readings, past_meters_wh, wanted_meters_wh
 from market.agents.simulated import SimulatedDevices
 from market.agents.store import MemoryStore

@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import begin_slot, close_slots, live_through, observe, plan_slot
 from market.agents.forecast import outlook
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.grid.envelopes import Envelopes
 from market.agents.ledger import Exchange, StandaloneLedger
+from market.agents.main_loop import begin_slot, close_slots, live_through, observe, plan_slot
 from market.agents.plan import kept_plans, slot_plans
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore

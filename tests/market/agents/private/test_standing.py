@@ -9,17 +9,17 @@ from msgspec.structs import replace
 
 from chaincode.auction.records import Exposure
 from market.agents.agent import Agent
-from market.agents.batch import begin_slot, live_through, observe
 from market.agents.forecast.sharing_prices import SharingEstimate
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import begin_slot, live_through, observe
 from market.agents.private.codes import code_of
 from market.agents.private.desk import MAX_PUBLIC_OFFERS, PrivateTradeStore
-from market.agents.private.held import HeldTrades, plan_again
-from market.agents.private.letters import letter_of, take_letter
+from market.agents.private.held_trades import HeldTrades, plan_again
 from market.agents.private.sale_outlook import read_outlook
 from market.agents.private.standing import StandingSeller
 from market.agents.private.surplus import unsold_surplus_wh
 from market.agents.private.trade import SaleLimits, TradeStage, terms_of
+from market.agents.private.trade_messages import letter_of, take_letter
 from market.agents.simulated import SimulatedDevices
 from market.households.devices import DeviceState
 from market.households.household import Household

@@ -6,7 +6,7 @@ import msgspec
 
 from market.billing.bank.claims import Claim, InvoiceHead
 from market.billing.bank.journal import Decision, Movement, MovementSource
-from market.billing.bank.orders import Order
+from market.billing.bank.payment_orders import Order
 from market.tariffs.invoice_lines import NANO_PER_CENT
 
 DAY = date(2026, 3, 4)

@@ -22,7 +22,7 @@ from market import inventory
 from market.billing.bank.collection import Collection, record_received
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import open_items
-from market.billing.bank.orders import read_orders
+from market.billing.bank.payment_orders import read_orders
 from market.billing.customers import Customer, Mandate
 from market.office.bank.service import BankService
 from market.studies.auction.in_memory import MemoryMarket

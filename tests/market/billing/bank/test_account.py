@@ -11,14 +11,14 @@ from market.billing.bank.account import statement_of
 from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Receivables
-from market.billing.bank.orders import read_orders
-from market.billing.bank.planning import preview
+from market.billing.bank.next_files import preview
+from market.billing.bank.payment_orders import read_orders
 from market.billing.bank.renewing import list_files
-from market.billing.bank.waiting import doubt_waiting, read_waiting
+from market.billing.bank.waiting_payments import doubt_waiting, read_waiting
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.corrections import whole_of
 from market.billing.invoicing.issued import Special
 from market.billing.invoicing.numbering import Gap, write_gap
+from market.corrections.amounts.differences import whole_of
 from market.office.bank import bank_files
 from market.office.bank.accounts import join
 from market.office.bank.reminders import preview_reminders

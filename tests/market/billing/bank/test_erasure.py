@@ -5,8 +5,8 @@ from datetime import date
 
 import pytest
 
-from market.billing.bank.planning import Checker, read_invoices
-from market.billing.bank.waiting import WaitingList, write_waiting
+from market.billing.bank.next_files import Checker, read_invoices
+from market.billing.bank.waiting_payments import WaitingList, write_waiting
 from market.households.household import Household
 from market.office.customers.lookup import customers_of
 from market.office.invoice_runs.report import Held, Pending, RunReport, keep_run

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from identity import files
 from market.billing.bank.files import write_bank_files
-from market.billing.bank.orders import read_orders
+from market.billing.bank.next_files import preview
+from market.billing.bank.payment_orders import read_orders
 from market.billing.bank.payout_limit import PayoutLimit
-from market.billing.bank.planning import preview
 from market.billing.bank.renewing import list_files, plan_renewal
-from market.billing.bank.waiting import doubt_waiting, waiting_numbers
+from market.billing.bank.waiting_payments import doubt_waiting, waiting_numbers
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.invoice_balance import InvoiceBalance
 from market.office.bank import bank_files

@@ -17,8 +17,8 @@ from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.invoice_balances import with_balances
 from market.billing.bank.items import Receivables
-from market.billing.bank.orders import read_orders
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
+from market.billing.bank.payment_orders import read_orders
 from market.billing.bank.renewing import list_files
 from market.billing.bank.swiss import reference_of
 from market.billing.invoicing.documents import pdf_of

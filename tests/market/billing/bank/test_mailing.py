@@ -23,8 +23,8 @@ from market.billing.letters.outbox import MailBusy
 from market.billing.letters.reminders import pdf_of
 from market.office.bank.reminders import write_reminders
 from market.office.documents.mailing import RETRY_AFTER_S, PostRoom
+from market.office.mail import NoMailServer
 from market.service.mailing import judge_mailings, keep_mailing
-from market.storage.mail import NoMailServer
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, issue
 from tests.market.billing.bank.statements import transfer
 from tests.market.portal.mail_server import mail_server

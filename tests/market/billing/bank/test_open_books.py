@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import CreditLimit
 from market.billing import index
-from market.billing.bank import items, planning, posting
+from market.billing.bank import items, next_files, posting
 from market.billing.bank.account import balance_of, balances_of, statement_of
 from market.billing.bank.account_terms import AccountTerms, follow_setting, write_terms
 from market.billing.bank.arrears import find_arrears
@@ -23,7 +23,7 @@ from market.billing.bank.open_books import open_books, open_cents
 from market.billing.bank.renewing import list_files
 from market.billing.bank.reserves import reservations_of
 from market.billing.bank.summaries import ArrearsSummary, all_balances, files_to_hand_in, summarise_arrears
-from market.billing.bank.waiting import WaitingList, write_waiting
+from market.billing.bank.waiting_payments import WaitingList, write_waiting
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.documents import invoiced_months, invoices_of, read_issued
 from market.billing.invoicing.numbering import last_number
@@ -63,7 +63,7 @@ def answers(office, sample):
         for number, home in enumerate(AMOUNTS, last_number(folder) + 1)
     ]
     new[0] = replace(new[0], corrects=1, payment=replace(sample.payment, due_cents=-500))
-    plan = planning.preview(folder, today=TODAY, customers=customers, new=new)
+    plan = next_files.preview(folder, today=TODAY, customers=customers, new=new)
     return {
         "balances": balances_of(books),
         "single accounts": [account_from(open_books(folder, homes=[home]), home) for home in AMOUNTS],
@@ -80,7 +80,7 @@ def answers(office, sample):
         "of a home": invoices_of(folder, "ann"),
         "months": invoiced_months(folder),
         "printed": read_printed(folder),
-        "waiting payments": planning.preview(folder, today=TODAY, customers=customers),
+        "waiting payments": next_files.preview(folder, today=TODAY, customers=customers),
     }
 
 

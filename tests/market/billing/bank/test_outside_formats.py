@@ -12,8 +12,8 @@ from market.billing.bank.booking import plan_statements
 from market.billing.bank.camt import read_statements
 from market.billing.bank.delivery import StatementError
 from market.billing.bank.items import Receivables
+from market.office import mail
 from market.office.documents.mailing import PostRoom
-from market.storage import mail
 from market.storage.settings import MailSettings
 from tests.market.billing.bank.office import CUSTOMERS, TODAY
 from tests.market.billing.bank.statements import IBAN, document, transfer

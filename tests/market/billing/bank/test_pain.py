@@ -7,7 +7,7 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
-from market.billing.bank import planning
+from market.billing.bank import next_files
 from market.billing.bank.pain import Collected, Instruction, checked_file
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
@@ -111,6 +111,6 @@ def test_a_file_that_breaks_the_schema_or_repeats_a_payment_is_refused(sample):
 def test_an_invoice_that_is_due_on_a_closing_day_is_collected_on_the_next_banking_day(sample, tmp_path):
     invoice = replace(sample, due_on=date(2026, 4, 3))
     customers = Customers(utility=sample.utility, homes={sample.home: sample.customer})
-    ready = planning.preview(tmp_path, today=sample.issued_on, customers=customers, new=[invoice]).ready
+    ready = next_files.preview(tmp_path, today=sample.issued_on, customers=customers, new=[invoice]).ready
     root = ET.fromstring(checked_file(sample.utility, ready, today=sample.issued_on))
     assert texts(root, "ReqdColltnDt") == ["2026-04-07"]

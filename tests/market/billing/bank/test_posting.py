@@ -9,7 +9,7 @@ from chaincode.api.errors import UnknownFunction
 from market.billing.bank import posting
 from market.billing.bank.collection import Collection, record_received, take_out
 from market.billing.bank.files import write_bank_files
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.posting import COUNTED, Debt, LedgerTally, unpaid_on_ledger
 from market.billing.invoicing.numbering import Gap, InvoicesHeld, write_gap
 from market.office.bank.service import catch_up

@@ -10,7 +10,7 @@ from market.billing.bank.files import write_bank_files
 from market.billing.bank.posting import COUNTED
 from market.billing.bank.revenue import MarketParties, revenue_nano
 from market.office.bank.service import catch_up
-from market.storage.issuing_limit import read_issuer
+from market.office.issuing_limit import read_issuer
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from network.client import Refused
 from tests.market.billing.bank.office import AMOUNTS, TODAY, Office, collected, empty, issue, returned

@@ -11,7 +11,7 @@ from PIL import Image
 
 from chaincode.api.records import encode
 from market.billing.bank.files import write_bank_files
-from market.billing.bank.planning import preview
+from market.billing.bank.next_files import preview
 from market.billing.bank.swiss import reference_of
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers, Language, Utility, read_customers

@@ -20,8 +20,8 @@ from market.billing.bills.statement import audit, check_bill, find_sums
 from market.households.household import Household
 from market.households.readings import Reading, Source
 from market.meter_files.curves.quality import Quality
+from market.office.documents.bill_proofs import latest_invoice
 from market.service.duties.bills import bill_day
-from market.storage.proofs import latest_invoice
 from network.client import Refused
 from tests.market.billing.papers import table_rows
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of

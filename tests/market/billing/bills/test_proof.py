@@ -1,7 +1,7 @@
 """A proof is made only of the right records, and one whose parts do not belong together is invalid.
 
 The ledger in memory signs nothing, so these tests take its state as verified.
-`tests/market/storage/test_proofs.py` checks proofs with the validators' signatures.
+`tests/market/office/documents/test_bill_proofs.py` checks proofs with the validators' signatures.
 """
 
 from datetime import date

@@ -10,11 +10,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.months import Month, days_of, months_later
 from market.billing.invoicing.off_ledger_days import TariffDay
+from market.corrections.amounts.differences import changes_of
 from market.local_time import day_start_s
 from market.tariffs.tariff import Tariff
 from tests.market.billing.hamlet import CUSTOMERS

@@ -15,10 +15,10 @@ from chaincode.metering.records import HomeBill, JointSums, Period, PeriodRef, Q
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.key import SharingKey, make_period
 from market.billing.bills.settlement import make_statements
-from market.billing.invoicing.corrected_prices import CorrectedPrices
 from market.billing.invoicing.home_month import bill_month
 from market.billing.invoicing.neighbour_energy import NeighbourEnergy, VatRates
 from market.billing.invoicing.slot_table import _month_table
+from market.corrections.amounts.corrected_prices import CorrectedPrices
 from market.storage.countries import ON_DEMAND_TARIFF
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import NANO_PER_CENT

@@ -9,7 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.invoicing.issuer import Issuer
-from market.billing.invoicing.late_amounts import (
+from market.billing.invoicing.months import Month, days_of
+from market.corrections.amounts.late_amounts import (
     NOT_INVOICED,
     SETTLED,
     LateAmounts,
@@ -19,7 +20,6 @@ from market.billing.invoicing.late_amounts import (
     RestoredDecision,
     review,
 )
-from market.billing.invoicing.months import Month, days_of
 from tests.market.billing.hamlet import CUSTOMERS
 from tests.market.billing.invoicing.late_days import DAY, PEER_TO_PEER, TARIFF, noon_bills, reading
 

@@ -17,12 +17,12 @@ from hypothesis import strategies as st
 from msgspec import UNSET
 
 from market.billing.bills.itemised import itemised_bills
-from market.billing.invoicing import late_readings
 from market.billing.invoicing.home_month import bill_month, trades_of
-from market.billing.invoicing.late_readings import with_readings
 from market.billing.invoicing.off_ledger_days import OUTSIDE, with_other_days
 from market.billing.invoicing.slot_table import _month_table
 from market.billing.invoicing.trade_figures import TradedEnergy
+from market.corrections.amounts import late_readings
+from market.corrections.amounts.late_readings import with_readings
 from market.tariffs.invoice_lines import COMPENSATION, MISSED_TRADES, NANO_PER_CENT, InvoiceLine
 from tests.market.billing.invoicing.late_days import DAY, PEER_TO_PEER, TARIFF, noon_bills, reading
 

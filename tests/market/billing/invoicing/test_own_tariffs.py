@@ -17,9 +17,9 @@ from market.billing.bills.key import NO_SHARING, SharingKey, make_period
 from market.billing.bills.statement import Statement
 from market.billing.customers import Customer
 from market.billing.home_tariffs import highest_own_feed_in, stays_outside
-from market.billing.invoicing.corrected_prices import CorrectedPrices, PriceCorrection
 from market.billing.invoicing.home_month import invoice_alone
 from market.billing.invoicing.months import Month, bill_home
+from market.corrections.amounts.corrected_prices import CorrectedPrices, PriceCorrection
 from market.tariffs.files import read_tariff
 from market.tariffs.home_choices import TariffChoice
 from market.tariffs.price_lines import Price, PriceKey

@@ -12,13 +12,13 @@ from msgspec.structs import replace
 from chaincode.api.records import decode, encode
 from market.billing.customers import Customer, Customers, Language, Utility
 from market.billing.invoicing import months
-from market.billing.invoicing.corrections import changes_of
+from market.billing.invoicing.invoice_terms import HomeTerms, InvoiceTerms
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.months import Month, days_of
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.billing.invoicing.slot_table import slots_table
-from market.billing.invoicing.terms import HomeTerms, InvoiceTerms
+from market.corrections.amounts.differences import changes_of
 from market.local_time import day_start_s
 from market.tariffs.files import read_tariff
 from tests.market.billing.metered_day import example_tariff

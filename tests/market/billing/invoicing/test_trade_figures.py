@@ -18,13 +18,13 @@ from chaincode.metering.stand_ins import PREMIUM_PERCENT
 from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.items import Receivables
 from market.billing.bills.key import NO_SHARING, make_period
-from market.billing.invoicing.corrections import InvoicedMonth, whole_of
 from market.billing.invoicing.home_month import bill_month, invoice_alone, trades_of
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import INVOICES_FOLDER
 from market.billing.invoicing.other_documents import Heading, make_cancellation, make_reissue
 from market.billing.invoicing.slot_table import _month_table
 from market.billing.invoicing.trade_figures import TradedEnergy
+from market.corrections.amounts.differences import InvoicedMonth, whole_of
 from market.office.bank.bookkeeping import tables_of
 from tests.market.billing.metered_day import NOON, billed_day, example_tariff
 from tests.market.billing.papers import issued_for, lacking, printed

@@ -14,11 +14,11 @@ from chaincode.api.records import decode, encode
 from market.billing.customers import Language
 from market.billing.invoicing.issued import Difference, IssuedInvoice
 from market.billing.invoicing.meter_section import metered_of
-from market.billing.invoicing.reasons import with_reasons
 from market.billing.pdf.invoice_pdf import draw_invoice
 from market.billing.pdf.paper import OWN_LETTERS
 from market.billing.pdf.particulars import missing_particulars
 from market.billing.wording import BILLING, REGIONAL_WORDS, Wording
+from market.corrections.amounts.causes import with_reasons
 from market.tariffs.home_choices import TariffChoice
 from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.translation import read_catalogue

@@ -9,9 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from market.agents.ports import DeviceError
-from market.devices import advice
-from market.devices.advice import run_check
+from market.devices import remedies
 from market.devices.home_assistant.api import STARTING
+from market.devices.remedies import run_check
 from market.home_app.addon import home as addon_home
 from market.home_app.addon.home import AddonHome
 from market.home_app.alone.tariff import TOKEN_FILE, OwnFacts, PricePeriod
@@ -180,9 +180,9 @@ def test_no_message_about_devices_names_a_command_or_the_settings_file():
 
 
 def test_advice_names_a_button_only_in_the_add_on(monkeypatch):
-    monkeypatch.setattr(advice, "_is_addon", False)
+    monkeypatch.setattr(remedies, "_is_addon", False)
     assert str(run_check()) == "run `wattloom home check`"
-    advice.advise_buttons()
+    remedies.advise_buttons()
     assert str(run_check()) == "choose “I agree: start the check” under “Set-up”"
 
 

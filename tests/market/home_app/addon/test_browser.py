@@ -19,7 +19,7 @@ from market.home_app.status import status_of
 from market.home_app.store import FAST_CLOCK, HomeStore
 from market.households.household import Household
 from market.households.readings import Source
-from market.portal.people.accounts import Accounts
+from market.users.user_accounts import Accounts
 from tests.market.devices.rig import eventually
 from tests.market.devices.support import package_problems
 from tests.market.home_app.addon.supervisor import ADDON_TOKEN

@@ -10,8 +10,8 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots, live_through, observe, plan_slot
 from market.agents.ports import Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore

@@ -17,13 +17,13 @@ from market.home_app.folder import HomeFolder
 from market.home_app.link import MarketLink
 from market.portal.app import create_app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import keeping_views, open_views
 from market.storage.ledger import running_ledger
+from market.users.user_accounts import Accounts
 from tests.market.home_app.harness import pairing_code, wattloom_home
 from tests.market.portal.conftest import patient_portal
 from tests.market.service.town import FIRST, morning_after, write_readings

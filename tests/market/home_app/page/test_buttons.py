@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from market.agents.control.override import Button, Override
 from market.agents.grid.promises import AgentPromise
 from market.agents.private.desk import PrivateTradeStore
-from market.agents.private.letters import letter_of, take_letter
+from market.agents.private.trade_messages import letter_of, take_letter
 from market.households.appliances import Appliance, ApplianceKind, ApplianceRun
 from market.negotiation.terms import Side
 from market.portal.trading.desk_figures import DeskSite

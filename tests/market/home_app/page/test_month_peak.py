@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from market.home_app import joining
+from market.home_app import market_entry
 from market.home_app.alone.tariff import OwnFacts, OwnTariff
 from market.home_app.folder import HomeFolder
 from market.home_app.settings import HomeSettings
@@ -40,7 +40,7 @@ def test_without_a_peak_charge_the_page_says_nothing_of_a_peak():
 def test_the_status_of_a_home_alone_names_the_peak_and_its_time(tmp_path, monkeypatch):
     folder = HomeFolder.create(tmp_path)
     settings = HomeSettings(tariff=replace(OWN, peak_per_kw_month=4))
-    joining.go_alone(folder, settings)
+    market_entry.go_alone(folder, settings)
     reading = Reading(net_wh=[100, 900, 100])
     folder.store(settings, OwnFacts(settings.tariff)).put_readings(
         at(0), {"home": reading}, source=Source.LIVE

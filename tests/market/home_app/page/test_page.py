@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import step
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import step
 from market.agents.ports import DeviceError, Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.devices.plausibility import Plausibility

@@ -9,7 +9,7 @@ import pytest
 
 from market.meter_files.columns import FlowDirection
 from market.meter_files.curves.recording import Answers
-from market.meter_files.large.checking import Reader, Summary
+from market.meter_files.large.home_checks import Reader, Summary
 from market.meter_files.large.parsing import ReadingScope
 from market.meter_files.large.shelf import Shelf
 from market.meter_files.meter_table.layouts import draft_text

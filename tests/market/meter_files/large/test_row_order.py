@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from market.meter_files.curves.recording import Answers
-from market.meter_files.large.checking import Reader
+from market.meter_files.large.home_checks import Reader
 from market.meter_files.large.parsing import ReadingScope
 from market.meter_files.large.shelf import Shelf, load_bucket
 from market.meter_files.meter_file import read_meter_file

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from market.meter_files.curves.recording import Answers
 from market.meter_files.large import parsing
-from market.meter_files.large.checking import Reader
+from market.meter_files.large.home_checks import Reader
 from market.meter_files.large.shelf import Shelf, load_bucket
 from market.meter_files.meter_file import read_meter_file
 from market.meter_files.tables import columnar, large_tables, table

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from market.billing.bank.account import statement_of
 from market.billing.bank.collection import read_accounts
 from market.billing.bank.items import Receivables
-from market.billing.bank.planning import read_invoices
+from market.billing.bank.next_files import read_invoices
 from market.billing.bank.sepa import has_qr_bill
 from market.billing.bills.key import BillingError
 from market.billing.letters.texts import payment_text

@@ -18,16 +18,17 @@ from typer.testing import CliRunner
 from market.billing.bank.collection import read_accounts
 from market.commands.market.main import app
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
+from market.service.schedule import events_of
 from market.service.views import open_views
-from market.storage.agenda import DONE, Duty, events_of
+from market.storage.agenda import DONE, Duty
 from market.storage.clock import ReplayClock
 from market.storage.folder import SETTINGS, Town
 from market.storage.ledger import running_ledger
+from market.users.user_accounts import Accounts, Role
 from tests.market.billing.bank.office import CUSTOMERS, UTILITY
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.office.invoice_runs.support import signed_in

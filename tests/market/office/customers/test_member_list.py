@@ -11,8 +11,8 @@ from market.office.customers.home_table import read_home_table
 from market.office.homes.importing import import_homes, one_row
 from tests.market.meter_files.splits.samples import point_id
 from tests.market.office.customers.member_list import IBAN, MEMBERS, OTTO, exported
+from tests.market.readings.support import official_town
 from tests.market.service.town import OPENS, make_town, start_s
-from tests.market.storage.readings.support import official_town
 
 TEMPLATE = (
     "Netzbetreiber|Gemeinschafts-ID|PLZ|Ort|Straße|Hausnummer|Zählpunkt|Energierichtung|"

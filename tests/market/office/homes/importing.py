@@ -6,7 +6,7 @@ import pytest
 
 from market.office.customers.home_table import read_home_table
 from market.office.homes.importing import import_homes
-from market.storage.agenda import events_of
+from market.service.schedule import events_of
 from tests.market.service.town import OPENS, make_town, start_s
 
 IBAN, OTHER_IBAN = "AT611904300234573201", "DE89370400440532013000"

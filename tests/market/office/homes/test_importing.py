@@ -20,7 +20,7 @@ from market.office.homes.importing import FieldChange, export_homes, import_home
 from market.office.homes.search import HomeState, describe_homes, find_homes
 from market.service.duties.erasure import erase_due
 from market.service.health.files import check_customers
-from market.storage.records.changes import Transaction
+from market.storage.records.transaction import Transaction
 from market.storage.size_cache import SizeCache
 from tests.market.office.homes.importing import IBAN, OTHER_IBAN, UTILITY, records, said, take, town  # noqa: F401 - fixtures
 from tests.market.service.town import FIRST, OPENS, start_s

@@ -17,13 +17,13 @@ from market.households.readings import Reading, Source
 from market.local_time import SlotCalendar, time_zone
 from market.meter_files.curves.quality import Quality
 from market.office.homes.moves import MeterChange, Move, _slot_start_s, change_meter, move
+from market.readings.day_readings import readings_of
+from market.readings.file_import import take_file
+from market.readings.inbox import file_notes, import_inbox
 from market.service.duties.erasure import ask_for_erasure
 from market.storage.agenda import Duty, Event
 from market.storage.folder import Town
-from market.storage.periods import METERS, keep_readings, require_own_meters
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.file_import import take_file
-from market.storage.readings.inbox import file_notes, import_inbox
+from market.storage.meter_periods import METERS, keep_readings, require_own_meters
 from market.storage.refusals import ChangeRefused, RefusalReason
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, ZONE, make_town, start_s, write_readings

@@ -8,7 +8,7 @@ from chaincode.api.versions import NEWEST_RULES
 from market.office.customers.customer_cells import cells_of
 from market.office.homes.importing import export_homes
 from market.office.invoice_runs.tariff_entry import note_opened
-from market.storage.own_prices import PricesUnconfirmed, require_own_prices
+from market.pricing.unmeant_prices import PricesUnconfirmed, require_own_prices
 from market.tariffs.admission import Admission
 from tests.market.billing.several_tariffs import TARIFFS
 from tests.market.office.homes.importing import records, said, take, town  # noqa: F401
@@ -78,7 +78,7 @@ def test_a_change_without_a_day_applies_from_tomorrow_once_the_home_has_a_bill(r
 def test_a_command_counts_from_the_clocks_day_while_the_service_is_stopped(town, records, take, monkeypatch):
     take(f"{HEADING}ann;Ann;;;;\n", apply=True)
     monkeypatch.setattr("market.office.homes.roster.ImportRoster.has_bills", lambda *_: True)
-    monkeypatch.setattr("market.office.today.market_now_s", lambda *_: start_s(LATER))
+    monkeypatch.setattr("market.office.current_day.market_now_s", lambda *_: start_s(LATER))
     assert attempt("market customer", town.path, "ann", "--set", "tariff=Heat pump", "--write").exit_code == 0
     assert choices_of(records) == [("Heat pump", None, True, "2024-09-04")]
     later = ("--set", "tariff=Dynamic", "--set", "tariff_since=2024-10-01")

@@ -4,15 +4,15 @@ from contextlib import asynccontextmanager
 from datetime import date, timedelta
 
 from market.billing.invoicing.documents import read_issued
+from market.corrections.decisions.late_invoicing import choose, decision_on, matching, preview_of
 from market.households.household import Household
 from market.office.approvals.service import GuardedDocumentDesk
 from market.office.customers.lookup import customers_of
-from market.office.invoice_runs.late_invoicing import choose, decision_on, matching, preview_of
 from market.office.invoice_runs.months import InvoiceRunContext
-from market.office.invoice_runs.plan import price_late_corrections
 from market.office.invoice_runs.run import write_run
+from market.office.invoice_runs.run_plan import price_late_corrections
+from market.readings.file_import import take_file
 from market.storage.agenda import DONE, Duty, Event
-from market.storage.readings.file_import import take_file
 from tests.market.service.duties.invoiced_month import CUSTOMERS
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s
 

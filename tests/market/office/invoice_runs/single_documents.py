@@ -7,7 +7,7 @@ from unittest.mock import patch
 from typer.testing import CliRunner
 
 from market.billing.bank.collection import read_accounts
-from market.billing.bank.orders import read_orders
+from market.billing.bank.payment_orders import read_orders
 from market.commands.market.main import app
 from market.office.invoice_runs.run import write_run
 from tests.market.office.invoice_runs.support import office_of
@@ -23,7 +23,7 @@ async def run_on(market, day):
 
 async def command(market, name, *words):
     """Run a command on the market's day."""
-    with patch("market.office.today.bank_today", return_value=office_of(market).today):
+    with patch("market.office.current_day.bank_today", return_value=office_of(market).today):
         return await asyncio.to_thread(CliRunner().invoke, app, [name, str(market.town.path), *words])
 
 

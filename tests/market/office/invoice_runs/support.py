@@ -9,7 +9,8 @@ from market.meter_files.curves.quality import Quality
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.portal.app import create_app
 from market.service.duties.monthly_invoices import write_held_back
-from market.storage.agenda import Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty
 from market.storage.folder import SETTINGS, Town
 from tests.market.portal.conftest import PASSWORD
 from tests.market.service.duties.support import june, open_on

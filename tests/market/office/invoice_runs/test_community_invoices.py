@@ -15,13 +15,13 @@ from market.billing.bank.journal import Movement, MovementSource
 from market.billing.bank.matching import Matcher
 from market.billing.bills.key import BillingError
 from market.billing.customers import read_customers
-from market.billing.invoicing.corrections import TOTALS, changes_of
 from market.billing.invoicing.documents import pdf_of, read_issued
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.billing.letters.reminder_pdf import write_reminder
 from market.billing.letters.reminders import due_reminders
 from market.billing.letters.reminders import pdf_of as reminder_pdf_of
 from market.commands.market.main import app as commands
+from market.corrections.amounts.differences import TOTALS, changes_of
 from market.office.bank.bookkeeping import tables_of
 from market.office.customers.lookup import customers_of
 from market.office.documents.invoice_list import find_invoices

@@ -10,19 +10,20 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.api import Int64Array
-from market.billing.bank.orders import read_orders
+from market.billing.bank.payment_orders import read_orders
 from market.billing.bills.billed import read_billed
 from market.billing.invoicing.documents import read_issued
 from market.commands.market.invoices import _show_run
 from market.office.bank.service import BankService
 from market.office.customers.lookup import customers_of
+from market.office.documents.bill_proofs import latest_invoice
 from market.office.invoice_runs.months import _outdated_days
 from market.office.invoice_runs.run import preview_run, write_run
 from market.service.health.moment import CheckMoment
 from market.service.health.payments import check_payments
 from market.service.run import run
-from market.storage.agenda import DONE, Duty, events_of
-from market.storage.proofs import latest_invoice
+from market.service.schedule import events_of
+from market.storage.agenda import DONE, Duty
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.office.invoice_runs.single_documents import account, run_on
 from tests.market.office.invoice_runs.support import JULY_5, gross, office_of, put_readings

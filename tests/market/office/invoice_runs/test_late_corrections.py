@@ -8,16 +8,21 @@ from fractions import Fraction
 import pytest
 
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.late_amounts import LateCorrection
 from market.billing.invoicing.meter_weights import MeterWeights, add_weights
 from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Language, Wording
+from market.corrections.amounts.late_amounts import LateCorrection
+from market.corrections.decisions.late_invoicing import (
+    add_late_correction,
+    choose,
+    mark_outdated,
+    marked_homes,
+)
+from market.corrections.marks.late_marking import mark_late
 from market.households.household import Household
+from market.office.documents.bill_proofs import latest_invoice
 from market.office.homes.moves import MeterChange, Move, change_meter, move
-from market.office.invoice_runs.late_invoicing import add_late_correction, choose, mark_outdated, marked_homes
 from market.service.duties.erasure import erase_due
-from market.storage.late_marking import mark_late
-from market.storage.proofs import latest_invoice
 from tests.market.office.invoice_runs.late_clerk import AUGUST, DECEMBER, JUNE, SECOND, clerk_on
 from tests.market.office.invoice_runs.support import without_late_opening
 from tests.market.service.duties.invoiced_month import CUSTOMERS
@@ -194,7 +199,7 @@ async def test_a_yearly_invoice_has_late_readings_only_once_they_are_confirmed(t
 async def test_a_difference_from_before_the_upgrade_waits_until_somebody_looks_for_it(tmp_path, monkeypatch):
     async with clerk_on(tmp_path, AUGUST) as clerk:
         with monkeypatch.context() as earlier_release:
-            earlier_release.setattr("market.storage.late_marking.mark_late", lambda *_: None)
+            earlier_release.setattr("market.corrections.marks.late_marking.mark_late", lambda *_: None)
             clerk.hand_in(FIRST, AT2=11_000)
             clerk.records.settle_day(start_s(FIRST), clerk.records.due_days()[start_s(FIRST)])
         assert await clerk.invoice() == {}

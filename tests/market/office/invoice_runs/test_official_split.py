@@ -19,15 +19,15 @@ from market.billing.bills.split_proof import check_split_proof
 from market.billing.invoicing.documents import pdf_of, read_issued
 from market.billing.invoicing.numbering import Gap, write_gap
 from market.meter_files.tables.table import DataError
+from market.office.documents.bill_proofs import prove_split
 from market.office.homes.importing import export_homes
 from market.office.invoice_runs.months import read_known_accounts
 from market.office.invoice_runs.run import preview_run, write_run
 from market.office.invoice_runs.split_bills import NO_CREDIT, TOO_MUCH
+from market.readings.split_import import take_split_file
+from market.readings.split_months import month_qualities
 from market.service.duties.erasure import ask_for_erasure, erase_due
 from market.service.health.checks import town_checks
-from market.storage.proofs import prove_split
-from market.storage.readings.split_import import take_split_file
-from market.storage.readings.split_months import month_qualities
 from market.tariffs.tariff import TariffError
 from tests.market.billing.papers import table_rows
 from tests.market.meter_files.splits.samples import (

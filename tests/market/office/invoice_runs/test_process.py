@@ -17,7 +17,8 @@ from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import write_run
 from market.service.health.work import failing_duties
 from market.service.run import run
-from market.storage.agenda import UNDER_WAY, WAITS, Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import UNDER_WAY, WAITS, Duty
 from market.storage.folder import SIMULATED
 from market.storage.heartbeat import Heartbeat, file_of, write_note
 from tests.market.service.duties.invoiced_month import CUSTOMERS

@@ -28,13 +28,12 @@ from market.office.customers.lookup import customers_of
 from market.office.invoice_runs import process
 from market.office.invoice_runs.drafts import DRAFTS_FILE
 from market.office.invoice_runs.months import NO_READINGS, InvoiceRunContext
-from market.office.invoice_runs.plan import make_plan
 from market.office.invoice_runs.progress import latest_job
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import clerks_run, preview_run, write_run
+from market.office.invoice_runs.run_plan import make_plan
 from market.office.invoice_runs.single_documents import DocumentService
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.duties.erasure import erasure_day
 from market.service.duties.opening import prepare
@@ -46,6 +45,7 @@ from market.service.views import open_views
 from market.storage.agenda import Duty, NoteKind
 from market.storage.clock import ReplayClock
 from market.storage.ledger import running_ledger
+from market.users.user_accounts import Accounts, Role
 from tests.market.billing.papers import read_pdf
 from tests.market.office.invoice_runs.support import (
     JULY_5,

@@ -17,12 +17,12 @@ from market.billing.invoicing.documents import read_issued
 from market.office.bank.service import BankService
 from market.office.invoice_runs.single_documents import DocumentRefused, DocumentService
 from market.portal.context import Portal
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.duties.archive import archive_days
 from market.service.duties.credit_limits import follow_invoice_periods
 from market.service.views import open_views
 from market.units import NANO
+from market.users.user_accounts import Accounts, Role
 from tests.market.billing.bank.statements import detail, document, entry
 from tests.market.billing.papers import read_pdf
 from tests.market.office.invoice_runs.single_documents import JULY_5, account, command, ordered, run_on

@@ -1,11 +1,11 @@
 """A utility's corrected prices, from their entry to the invoices."""
 
-from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.documents import read_issued
+from market.corrections.amounts.differences import changes_of
+from market.corrections.decisions.correcting_prices import billed_prices, plan_correction, save_correction
 from market.office.changes.change_log import command_user
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
-from market.office.prices.price_corrections import billed_prices, plan_correction, save_correction
 from tests.market.service.duties.priced_days import at, fixed
 from tests.market.service.duties.support import june, town_of
 from tests.market.service.town import bill_of, morning_after, opened

@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from market.office.changes.change_log import follow_files
-from market.portal.people.accounts import Accounts, Role
-from market.storage.agenda import events_of
+from market.service.schedule import events_of
 from market.storage.folder import Town
+from market.users.user_accounts import Accounts, Role
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
 from tests.market.portal.customer_forms import confirm
 from tests.market.service.town import OPENS, make_town
@@ -27,7 +27,7 @@ homes:
 @pytest.fixture
 def town(tmp_path, monkeypatch):
     monkeypatch.setenv("SUDO_USER", "olga")
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     made = make_town(tmp_path / "town")
     (made.path / "customers.yaml").write_text(CUSTOMERS)
     with closing(made.records()) as records:

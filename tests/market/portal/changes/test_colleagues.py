@@ -6,8 +6,8 @@ import pytest
 
 from market.office.customers.lookup import customers_of
 from market.office.customers.second_person import has_four_eyes
-from market.portal.people.accounts import Role
-from market.portal.people.permissions import Permission
+from market.users.permissions import Permission
+from market.users.user_accounts import Role
 from tests.market.portal.changes.conftest import NEW, PAGE, change, logged
 from tests.market.portal.colleagues import CONFIRM, INVITATION, confirm_colleague, confirmation_form, invited
 from tests.market.portal.conftest import PASSWORD

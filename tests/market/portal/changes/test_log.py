@@ -19,10 +19,10 @@ from market.office.changes.change_log import author_of, log_action
 from market.office.customers.lookup import customers_of
 from market.office.homes.importing import import_homes, one_row
 from market.portal.office.changes import logged_text
-from market.portal.people.accounts import Role
+from market.readings.meter_enrolment import trust_manufacturer
 from market.simulation.replay.simulated_meters import example_manufacturer
-from market.storage.meter_enrolment import trust_manufacturer
 from market.storage.records.change_log import ChangeSubject
+from market.users.user_accounts import Role
 from tests.market.portal.changes.conftest import NEW, OLD, PAGE, THIRD, change, edit, logged
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import exported, files_with

@@ -10,11 +10,11 @@ from unittest.mock import AsyncMock, Mock, patch
 import pytest
 
 from market.office.changes.change_notices import GIVE_UP_S, send_notices
-from market.portal.people.accounts import Role
+from market.office.mail import NoMailServer, NotSent
 from market.service.health.checks import town_checks
 from market.service.mailing import keep_logging
-from market.storage.mail import NoMailServer, NotSent
 from market.storage.records.change_log import NoticeState
+from market.users.user_accounts import Role
 from tests.market.portal.changes.conftest import CUSTOMERS, NEW, OLD, PAGE, change, edit, logged
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.mail_server import mail_server

@@ -7,7 +7,7 @@ import pytest
 
 from market.office.changes.change_notices import send_notices
 from market.office.customers.lookup import customer_of, customers_of
-from market.portal.people.accounts import Role
+from market.users.user_accounts import Role
 from tests.market.portal.changes.conftest import NEW, OLD, THIRD, edit
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.mail_server import mail_server

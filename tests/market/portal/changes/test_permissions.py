@@ -8,8 +8,8 @@ import pytest
 from typer.testing import CliRunner
 
 from market.commands.market.main import app as commands
-from market.portal.people.accounts import AccountError, Role
-from market.portal.people.permissions import ALL_PERMISSIONS, NEEDED, Permission, need_of
+from market.users.permissions import ALL_PERMISSIONS, NEEDED, Permission, need_of
+from market.users.user_accounts import AccountError, Role
 from tests.market.portal.changes.conftest import OLD, PAGE, logged
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.support import signed_in

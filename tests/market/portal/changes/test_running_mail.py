@@ -13,10 +13,10 @@ import pytest
 from typer.testing import CliRunner
 
 from market.households.household import Household
-from market.portal.people.accounts import Accounts, Role
 from market.simulation.replay.practice.service import serve
 from market.simulation.replay.practice.town import OPENS, Practice
 from market.storage.folder import SETTINGS, Town
+from market.users.user_accounts import Accounts, Role
 from tests.market.devices.support import TARIFF
 from tests.market.portal.changes.conftest import CUSTOMERS, NEW, OLD, edit
 from tests.market.portal.conftest import PASSWORD

@@ -6,16 +6,16 @@ from datetime import date
 import pytest
 from msgspec import structs
 
-from market.billing.bank.orders import read_orders
+from market.billing.bank.payment_orders import read_orders
 from market.billing.bills.key import BillingError
 from market.office.bank import bank_files
 from market.office.bank.service import BankService
 from market.office.customers import second_person
 from market.office.customers.lookup import customers_of
 from market.office.homes.importing import import_homes, one_row
-from market.portal.people.accounts import Accounts, Role
 from market.storage.records.change_log import ChangeAuthor, ChangeWay
 from market.storage.settings import AccountsSettings
+from market.users.user_accounts import Accounts, Role
 from tests.market.backup.towns import june_town, live
 from tests.market.portal.changes.conftest import NEW, OLD, PAGE, THIRD, change, edit, logged
 from tests.market.portal.conftest import PASSWORD, QUICK_HASH
@@ -73,7 +73,7 @@ def test_an_iban_waits_if_the_staff_cannot_be_counted(town, tmp_path):
 
 @pytest.mark.long
 async def test_no_bank_file_pays_to_a_new_iban_before_its_approval(tmp_path, monkeypatch):
-    monkeypatch.setattr("market.portal.people.accounts.generate_password_hash", QUICK_HASH)
+    monkeypatch.setattr("market.users.user_accounts.generate_password_hash", QUICK_HASH)
     town, july = june_town(tmp_path / "town"), date(2024, 7, 5)
     carl, dora = (ChangeAuthor(ChangeWay.PORTAL, name) for name in ("carl", "dora"))
     with closing(Accounts(town.accounts_url)) as accounts:

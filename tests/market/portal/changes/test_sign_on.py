@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 
 from market.commands.market.main import app as commands
 from market.portal.app import create_app
-from market.portal.people.accounts import AccountError
 from market.portal.people.sign_on import PROVIDER
+from market.users.user_accounts import AccountError
 from tests.market.portal.changes.conftest import PAGE, logged
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.providers import running_provider, use_provider

@@ -6,8 +6,8 @@ from unittest.mock import patch
 import pytest
 
 from market.portal.app import create_app
-from market.portal.people.accounts import Role
 from market.storage.settings import SettingsError
+from market.users.user_accounts import Role
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.providers import add_settings
 from tests.market.portal.support import signed_in
@@ -20,7 +20,7 @@ def test_staff_without_compulsory_codes_can_only_set_them_up(town, staff, sign_i
     assert carl.get("/homes.json").status_code == carl.post("/office/homes/ann").status_code == 403
     assert ann.get("/account").status_code == 200
     assert "requires these codes" in carl.get("/account/codes").text
-    with patch("market.portal.people.codes.step_of", return_value=1):
+    with patch("market.users.totp.step_of", return_value=1):
         assert carl.post("/account/codes", data={"code": "1", "password": PASSWORD}).status_code == 303
     assert carl.get("/homes").status_code == 200
     assert carl.post("/account/codes/stop", data={"password": PASSWORD}).status_code == 403

@@ -4,7 +4,8 @@ from datetime import timedelta
 
 from market.billing.invoicing.documents import read_issued
 from market.service.duties.monthly_invoices import write_invoices
-from market.storage.agenda import Duty, events_of
+from market.service.schedule import events_of
+from market.storage.agenda import Duty
 from tests.market.service.town import FIRST
 
 CUSTOMERS = """

@@ -20,12 +20,12 @@ from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed
 from market.billing.bills.proof import ProofInvalid, _Findings, check_proof
 from market.grid.operator import read_event
+from market.office.documents.bill_proofs import latest_invoice
 from market.read_model.views import Views
 from market.service.duties.archive import archive_days, copy_again, unarchived_periods
 from market.service.duties.erasure import _erase
 from market.service.duties.grid_services import audit_event
 from market.service.views import keeping_views, open_views
-from market.storage.proofs import latest_invoice
 from market.storage.settings import TEMPLATE
 from network.chain import merkle
 from tests.chaincode.metering.world import DELIVERY_S, HOUR_S, UTILITY, World

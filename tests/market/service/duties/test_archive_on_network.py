@@ -15,13 +15,13 @@ from identity.certificates import Authority
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed
 from market.billing.bills.proof import check_proof
+from market.office.documents.bill_proofs import prove_bills
 from market.service.duties.archive import archive_days, list_archives
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.storage.folder import SETTINGS, Town
 from market.storage.ledger import clock_of, endpoint_of
 from market.storage.membership import membership
-from market.storage.proofs import prove_bills
 from market.storage.settings_template import GATEWAY_CA
 from network.client import Refused
 from network.consortium import processes

@@ -9,10 +9,10 @@ from chaincode.registry.records import Home, PageOfHomes
 from market.billing.bills.statement import audit
 from market.households.household import HomeBattery, Household
 from market.households.readings import Reading, Source
+from market.readings.day_readings import readings_of
+from market.readings.inbox import import_inbox
 from market.service.duties.morning import run_morning
 from market.storage.agenda import Duty, Event
-from market.storage.readings.day_readings import readings_of
-from market.storage.readings.inbox import import_inbox
 from network.client import AsyncClient, Refused
 from tests.market.service.town import (
     FIRST,

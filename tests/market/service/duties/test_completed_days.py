@@ -6,12 +6,12 @@ from datetime import timedelta
 import pytest
 
 from market.households.household import Household
+from market.readings.inbox import import_inbox
 from market.service.health.checks import town_checks
 from market.service.run import run
 from market.service.views import keeping_views
 from market.storage.agenda import Duty
 from market.storage.folder import SIMULATED
-from market.storage.readings.inbox import import_inbox
 from tests.market.service.town import FIRST, HOMES, bill_of, make_town, opened, start_s, write_readings
 
 SECOND = FIRST + timedelta(days=1)

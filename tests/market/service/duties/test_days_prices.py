@@ -5,6 +5,7 @@ from datetime import date
 import pytest
 
 from market.billing.invoicing.documents import read_issued
+from market.office.documents.bill_proofs import latest_invoice
 from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.run import write_run
 from market.service.health.files import check_files
@@ -12,7 +13,6 @@ from market.service.health.moment import CheckMoment
 from market.service.run import run
 from market.storage.clock import ReplayClock
 from market.storage.folder import Town
-from market.storage.proofs import latest_invoice
 from market.tariffs.stored_prices import Origin, Stage
 from tests.market.service.duties.priced_days import at, fixed, serve, spot
 from tests.market.service.duties.support import june, state, town_of

@@ -19,12 +19,12 @@ from market.billing.bills.proof import ProofInvalid, check_proof
 from market.billing.bills.settlement import settle
 from market.billing.bills.statement import audit, read_gain_cap
 from market.households.household import Household
+from market.office.documents.bill_proofs import latest_invoice
 from market.portal.context import Portal
 from market.portal.money.home_bills import day_bill
 from market.read_model.views import Views
 from market.service.duties.cap_switch import waits_for_partners
 from market.service.views import keeping_views, open_views
-from market.storage.proofs import latest_invoice
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, make_town, morning_after, open_days_without_cap, opened, start_s
 from tests.market.storage.support import METERS, prove

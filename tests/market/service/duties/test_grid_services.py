@@ -16,6 +16,7 @@ from market.billing.bank.collection import Collection, record_received
 from market.billing.bills.proof import check_proof
 from market.grid.baselines import digest_of
 from market.grid.operator import list_promises, read_board, read_event
+from market.office.documents.bill_proofs import latest_invoice, prove_bills
 from market.read_model.records import MovementKind
 from market.read_model.views import Views
 from market.service.duties.grid_services import audit_event, fix_baselines, serve_grid
@@ -27,7 +28,6 @@ from market.simulation.replay.grid import HomeOptIn, ScriptedPromise, ScriptStep
 from market.storage.agenda import DONE, INCOMPLETE, Duty, Event
 from market.storage.clock import ReplayClock
 from market.storage.ledger import running_ledger
-from market.storage.proofs import latest_invoice, prove_bills
 from tests.chaincode.services.world import EVENING
 from tests.market.billing.papers import table_rows
 from tests.market.service.duties.grid_week import (

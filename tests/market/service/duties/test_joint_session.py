@@ -10,11 +10,10 @@ from msgspec.structs import replace
 
 from chaincode.metering.joint_records import JointPlanning
 from chaincode.transactive.grid_records import Window
-from market.agents.control.balance import BalanceReport
+from market.agents.control.live_balance import BalanceReport
 from market.agents.forecast.community import planners
 from market.grid.limits import state_limits
 from market.households.consent import WITH_BALANCE
-from market.portal.people.accounts import Role
 from market.service.duties import masked_session
 from market.service.duties.joint_sharing import offer_complete_days
 from market.service.health.moment import CheckMoment
@@ -24,6 +23,7 @@ from market.service.views import keeping_views
 from market.storage.folder import SETTINGS, Town
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Participant, Standing
+from market.users.user_accounts import Role
 from tests.market.service import two_markets
 from tests.market.service.duties.joint_markets import CHARTER, joint_markets, noon, session_of
 from tests.market.service.duties.own_agents import move_home, plan_at_home

@@ -7,11 +7,11 @@ import pytest
 from chaincode.metering.records import GainCap, PeriodRef
 from market.billing.bills.statement import read_gain_cap
 from market.billing.invoicing.documents import read_issued
+from market.office.documents.bill_proofs import sealed_tariff
 from market.office.invoice_runs.run import preview_run, write_run
+from market.readings.inbox import import_inbox
 from market.service.duties.late_days import mark_missed_days_due
 from market.storage.folder import Town
-from market.storage.proofs import sealed_tariff
-from market.storage.readings.inbox import import_inbox
 from market.tariffs.sealed import digest_of
 from tests.market.office.invoice_runs.support import JULY_5, office_of, without_late_opening
 from tests.market.service.duties import spot_market

@@ -15,8 +15,6 @@ from market.office.partners.charters import CharterError, require_signable
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.notices.sending import send_due
-from market.portal.notices.subscriptions import Subscription, Topic
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.duties.opening import open_days
 from market.service.duties.spot_prices import set_prices
@@ -25,6 +23,8 @@ from market.storage.agenda import AHEAD
 from market.storage.clock import ReplayClock
 from market.storage.folder import SETTINGS, Town
 from market.storage.settings import SettingsError, parse_settings
+from market.users.subscriptions import Subscription, Topic
+from market.users.user_accounts import Accounts, Role
 from network.client import Client
 from tests.market.portal.mail_server import mail_server
 from tests.market.portal.support import signed_in

@@ -12,9 +12,9 @@ from market.office.invoice_runs.months import InvoiceRunContext
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import write_run
 from market.office.prices.tariff_preview import enter_tariff
+from market.pricing.unmeant_prices import PricesUnconfirmed, require_own_prices
 from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.storage.folder import Town
-from market.storage.own_prices import PricesUnconfirmed, require_own_prices
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.home_choices import TariffChoice
 from market.tariffs.sealed import seal
@@ -240,7 +240,7 @@ async def test_days_that_were_opened_at_a_price_without_its_decimal_mark_are_not
 ):
     town = town_of(tmp_path, last=june(3), tariff=TARIFF.replace(": 35", ": 350"))
     monkeypatch.setattr(Town, "is_simulated", True)  # an earlier release took any prices
-    monkeypatch.setattr("market.storage.own_prices.lacks_decimal_mark", lambda *_: False)
+    monkeypatch.setattr("market.pricing.unmeant_prices.lacks_decimal_mark", lambda *_: False)
     async with opened(town) as market:
         await bill(market, 2, 3)
         monkeypatch.undo()

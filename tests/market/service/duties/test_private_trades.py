@@ -8,13 +8,13 @@ from market.holds.declarations import PrivateTrade
 from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
 from market.households.household import Household
+from market.readings.inbox import import_inbox
 from market.service.duties.bills import bill_day
 from market.service.duties.private_trades import days_to_bill_again, declared_trades
 from market.service.duties.registration import gather
 from market.simulation.replay.holds import prepare_private_trades
 from market.storage.agenda import INCOMPLETE
 from market.storage.folder import Town
-from market.storage.readings.inbox import import_inbox
 from tests.market.service.town import (
     FIRST,
     OPENS,

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from market.agents.alone import read_days, save_alone
 from market.agents.ledger import StandaloneLedger
+from market.agents.without_community import read_days, save_alone
 from market.households.readings import Source
 from market.service.duties.savings import keep_estimating
 from market.storage.agenda import Duty, Event

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from market.agents.forecast.history import expected_of
 from market.agents.ports import DeviceError
 from market.households.household import Household
-from market.storage.readings.day_readings import readings_of
+from market.readings.day_readings import readings_of
 from tests.market.service.duties.steady_houses import ANN, SteadyHouses, live
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
 

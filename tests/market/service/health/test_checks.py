@@ -17,16 +17,17 @@ from identity.credentials import load_roots
 from identity.service.folder import ServiceFolder, Settings
 from market.billing.invoicing.documents import read_issued
 from market.households.household import Household
-from market.portal.people.accounts import Accounts
 from market.read_model.views import Views
 from market.service.health import checks, ledger
 from market.service.health.checks import town_checks
 from market.service.run import run
+from market.service.schedule import events_of
 from market.service.views import keeping_views, open_views
-from market.storage.agenda import Duty, events_of
+from market.storage.agenda import Duty
 from market.storage.folder import SIMULATED, Town
 from market.storage.heartbeat import Heartbeat, beating, file_of, write_note
 from market.storage.ledger import endpoint_of
+from market.users.user_accounts import Accounts
 from network.client import Client, Description
 from tests.identity.service.thread import IdentityThread
 from tests.market.holds.thread import HoldThread

@@ -9,13 +9,13 @@ import pytest
 from chaincode.accounts.records import Amount
 from market.billing.bank.pain import Collected
 from market.billing.customers import Customer, Mandate
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.health import expiry, files
 from market.service.health.moment import CheckMoment
 from market.service.payments import count_payments
 from market.service.views import keeping_views, open_views
 from market.units import NANO
+from market.users.user_accounts import Accounts, Role
 from network.client import Client
 from tests.market.billing.bank.office import UTILITY
 from tests.market.service.support import authorise, vote_for_limit

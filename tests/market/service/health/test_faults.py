@@ -14,13 +14,13 @@ from aiosmtpd.controller import Controller
 
 from identity.tls import TlsAuthority, renew_tls
 from market.households.household import Household
-from market.portal.notices.subscriptions import Subscription, Topic
-from market.portal.people.accounts import Accounts, Role
 from market.read_model.views import Views
 from market.service.views import open_views
 from market.storage.folder import Town
 from market.storage.membership import membership
 from market.storage.settings import TEMPLATE
+from market.users.subscriptions import Subscription, Topic
+from market.users.user_accounts import Accounts, Role
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network

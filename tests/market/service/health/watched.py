@@ -13,8 +13,8 @@ from urllib.parse import urlencode
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from market.portal.people.accounts import Accounts, Role
 from market.storage.agenda import Duty
+from market.users.user_accounts import Accounts, Role
 from tests.market.commands.market.support import COMMANDS
 from tests.network.waiting import wait_for
 from tests.support.needs import missing

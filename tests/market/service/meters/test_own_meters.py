@@ -11,11 +11,7 @@ from chaincode.metering.records import Quality
 from identity.device_chains import verify_root
 from market.billing.bills.statement import audit
 from market.households.household import Household
-from market.service.meters.simulated import simulated_folder
-from market.smart_meter.meter import Meter
-from market.smart_meter.running import open_meter
-from market.storage.folder import METER_ADMIN, SIMULATED
-from market.storage.meter_enrolment import (
+from market.readings.meter_enrolment import (
     MeterRefused,
     enrol_meters,
     genuine_meter,
@@ -23,6 +19,10 @@ from market.storage.meter_enrolment import (
     manufacturers_of,
     trust_manufacturer,
 )
+from market.service.meters.simulated import simulated_folder
+from market.smart_meter.meter import Meter
+from market.smart_meter.running import open_meter
+from market.storage.folder import METER_ADMIN, SIMULATED
 from tests.identity.openssl_chains import PROFILES, make_meter, marked, with_s
 from tests.market.service.meters.fitted import fitted
 from tests.market.service.town import (

@@ -15,7 +15,7 @@ from market.service.meters import receipts
 from market.service.meters.receipts import ReceiptRequests
 from market.smart_meter.errors import MeterError
 from market.smart_meter.meter import Meter
-from market.smart_meter.reports import MeterReport, Readiness, ReceiptRequest, ReceiptState
+from market.smart_meter.receipt_messages import MeterReport, Readiness, ReceiptRequest, ReceiptState
 from market.smart_meter.running import RunningMeter, _read_requests
 from market.storage.records.certified_meters import CertifiedMeter
 from tests.chaincode.existence import world

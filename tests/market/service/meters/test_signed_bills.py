@@ -22,14 +22,14 @@ from market.billing.pdf.invoice_sentences import day_sentences
 from market.billing.wording import Wording
 from market.commands.bill import proof_report
 from market.inventory import update_inventory
+from market.office.documents.bill_proofs import prove_bills
 from market.office.homes.held_readings import list_held
 from market.office.homes.moves import MeterChange, Move, change_meter, move
+from market.readings.meter_enrolment import enrol_meters, revoke_meter
 from market.service.contents import all_faults
 from market.service.duties import bills
 from market.storage.folder import Town
-from market.storage.meter_enrolment import enrol_meters, revoke_meter
-from market.storage.periods import METERS
-from market.storage.proofs import prove_bills
+from market.storage.meter_periods import METERS
 from tests.market.service.duties.invoiced_month import CUSTOMERS, invoices_of
 from tests.market.service.meters.fitted import fitted, town_with_meter
 from tests.market.service.town import (

@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.ledger import StandaloneLedger
+from market.agents.main_loop import close_slots, live_through, observe, plan_slot
 from market.agents.ports import SetPoints
 from market.commands.market import example
 from market.households.devices import DeviceState

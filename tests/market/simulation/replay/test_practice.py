@@ -11,10 +11,11 @@ from typer.testing import CliRunner
 
 from identity.parsing import parse
 from market.households.household import Household
+from market.service.schedule import events_of
 from market.simulation.replay.practice import bank
 from market.simulation.replay.practice.service import serve
 from market.simulation.replay.practice.town import OPENS, Practice
-from market.storage.agenda import DONE, Duty, events_of
+from market.storage.agenda import DONE, Duty
 from market.storage.folder import PRACTICE, SETTINGS, SIMULATED
 from market.storage.settings import SettingsError
 from tests.market.service.town import make_town

@@ -6,11 +6,11 @@ import pytest
 
 from chaincode.metering.records import Quality
 from market.billing.bills.statement import audit
+from market.readings.meter_enrolment import relayer
 from market.service.duties.bills import bills_on_ledger
 from market.service.private_trading import HostedHome
 from market.simulation.replay.run import simulating
 from market.simulation.replay.town import open_town
-from market.storage.meter_enrolment import relayer
 from network.client import Refused
 from tests.market.simulation.replay.days import write_days
 

@@ -1,0 +1,1 @@
+"""Record the readings, moves and prices that have changed after their bills became final."""
