@@ -35,6 +35,16 @@ def test_late_readings_of_two_meters_may_lie_on_both_sides_of_a_change_of_the_cl
         assert life.market.readings()[time_s(date(2026, 3, 30))].keys() == {"ann", "bob", "cleo"}
 
 
+def test_a_last_invoice_empties_the_account_although_an_earlier_one_is_unpaid():
+    with Life("peer-to-peer") as life:
+        # The home now stays outside the market, so the ledger has no bills for its last month.
+        life.change_prices(home="bob", cells={"tariff": "Heat pump"}, day=1)
+        life.wait(days=5)
+        life.correct_readings(flat="house", day=-6, days=2)  # 62 cents less, which the next invoice carries
+        life.end()
+    assert sum(each.home == "bob" for each in life.documents.values()) == 2
+
+
 def test_a_fault_is_told_as_a_short_test_that_repeats_it(monkeypatch):
     monkeypatch.setattr("market.office.homes.handover.inherited_after", lambda *_: ())
     steps = (

@@ -451,12 +451,15 @@ class Issuer:
         return until is not None and until < months_later(first, 1)
 
     def _has_rest(self, home: str, first: date, figures: HomeMonth) -> bool:
-        """Tell whether a home has left by this month and has remaining earnings that can be paid out."""
-        if not self._has_left(home, first) or not self.sent[home][-1].payment.left_nano:
+        """Tell whether a home has left by this month and has earnings that can now leave its account."""
+        last = self.sent[home][-1]
+        if not self._has_left(home, first) or not last.payment.left_nano:
             return False
-        is_whole = self._is_whole(home, self.sent[home][-1], (), figures.open_nano)
+        is_whole = self._is_whole(home, last, (), figures.open_nano)
         payment = self._payment(home, figures.party_id, 0, 0, open_nano=figures.open_nano, is_whole=is_whole)
-        return payment.due_cents < 0
+        # Earnings that have paid for VAT and charges give no payout, but must not stay for ever either.
+        ends_set_off = last.payment.set_off_cents > 0 and not payment.left_nano
+        return payment.due_cents < 0 or ends_set_off
 
     def _is_whole(
         self, home: str, draft: IssuedInvoice, changes: Sequence[Difference], open_nano: int

@@ -58,7 +58,8 @@ class CreditRule:
         has_split_refund = kept_nano > 0 and not any(each.invoice.has_supplies for each in (*sent, draft))
         if not self.can_spend:
             return is_refund or has_split_refund or self.sets_off or bool(draft.customer.iban)
-        if not (has_split_refund or (is_refund and billed_nano < 0)):
+        is_credit = billed_nano < 0 and (is_refund or _is_last_without_payout(draft, changes, sent))
+        if not (has_split_refund or is_credit):
             return False
         account = self.accounts.get(draft.party_id)
         if account is None or (awaited_nano := self.awaited_nano(draft.party_id, draft.last)) is None:
@@ -70,3 +71,17 @@ class CreditRule:
         settled_nano = account.free_nano - account.credit_limit_nano + awaited_nano
         # Corrections that wait for the next invoice have moved small amounts already.
         return settled_nano + max(draft.utility.carry_below_cents, 1) * NANO_PER_CENT >= kept_nano
+
+
+def _is_last_without_payout(
+    draft: IssuedInvoice, changes: Sequence[Difference], sent: Sequence[IssuedInvoice]
+) -> bool:
+    """Tell whether a home has no further invoice to come, and all its earnings go to VAT and charges.
+
+    If these earnings stayed in the account, taking them out would need a document that asks for nothing.
+    """
+    until = draft.customer.until
+    if until is None or until > max(each.last for each in (*sent, draft)):
+        return False
+    credit_cents = sent[-1].payment.credit_cents if sent else 0
+    return sum(each.total_cents for each in changes) >= credit_cents

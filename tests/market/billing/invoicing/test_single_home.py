@@ -16,7 +16,7 @@ from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from tests.market.billing.hamlet import CUSTOMERS, TODAY
 from tests.market.billing.invoicing.support import EURO, account
-from tests.market.billing.metered_day import NOON, billed_day
+from tests.market.billing.metered_day import EVENING, NOON, billed_day
 from tests.market.billing.samples import write_tariff
 
 MARCH, DAY = date(2026, 3, 1), date(2026, 3, 2)
@@ -29,10 +29,10 @@ def run(tmp_path):
     """Return a function that invoices a home's only day. A kWh costs 30 cents, and earns 8."""
     tariff = read_tariff(write_tariff(tmp_path))
 
-    def run(noon_wh, *, balance_nano=0, issued=(), **options):
+    def run(noon_wh, evening_wh=0, *, balance_nano=0, issued=(), **options):
         accounts = {HOME: account(balance_nano)}
         made = Issuer(ONE_DAY, issued=issued, accounts=accounts, today=date(2026, 4, 4), **options)
-        made.add(Month(MARCH, tariff, billed_day(tariff, {NOON: (noon_wh,)})))
+        made.add(Month(MARCH, tariff, billed_day(tariff, {NOON: (noon_wh,), EVENING: (evening_wh,)})))
         made.finish_corrections()
         return made
 
@@ -50,6 +50,37 @@ def test_a_new_document_follows_both_the_stored_numbers_and_those_that_a_restore
 def test_a_payout_leaves_the_homes_deposit_for_the_later_months_of_the_run(run):
     made = run(-10_000, balance_nano=5 * EURO)
     assert made._accounts[HOME].own_nano == 5 * EURO - 80 * NANO_PER_CENT
+
+
+@pytest.mark.parametrize(
+    ("noon_wh", "balance_cents", "left_cents"),
+    [
+        pytest.param(-10_000, -895, 0, id="the debt belongs to an unpaid invoice"),
+        pytest.param(-10_000, -1_095, 5, id="the home has spent the earnings"),
+        pytest.param(-20_000, -815, 85, id="a payout waits for the unpaid invoice"),
+    ],
+)
+def test_a_last_invoice_takes_the_earnings_that_pay_its_charges_from_an_account_in_debt(
+    run, noon_wh, balance_cents, left_cents
+):
+    balance_nano = balance_cents * NANO_PER_CENT
+    accounts = {HOME: account(balance_nano)}
+    rule = CreditRule(can_spend=True, sets_off=True, accounts=accounts, awaited_nano=lambda *_: 9 * EURO)
+    made = run(noon_wh, 2_500, balance_nano=balance_nano, credit_rule=rule)
+    assert made.new[0].issued.payment.left_nano == left_cents * NANO_PER_CENT
+
+
+def test_earnings_that_have_paid_a_former_homes_charges_are_taken_out_once_they_are_all_there(run):
+    last = run(-10_000, 2_500, balance_nano=-EURO).new[0].issued
+    assert last.payment.set_off_cents == 5
+    assert not run(-10_000, 2_500, balance_nano=3 * NANO_PER_CENT, issued=[last]).new
+
+    [rest] = (each.issued for each in run(-10_000, 2_500, balance_nano=EURO, issued=[last]).new)
+
+    assert rest.payment == InvoicePayment(
+        due_cents=0, ledger_nano=-5 * NANO_PER_CENT, carried_cents=0, left_nano=0
+    )
+    assert not run(-10_000, 2_500, balance_nano=EURO, issued=[last, rest]).new
 
 
 def test_a_credit_note_undoes_an_unpaid_invoice_although_the_home_has_no_money_of_its_own(run):
