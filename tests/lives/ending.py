@@ -29,11 +29,11 @@ def end(life):
         _skip_to(life, max(life.today + DAY, last_day + TERM_DAYS * DAY))
         purses.empty_all_purses(life)
         _skip_to(life, life.day(1))
-    for _ in range(ROUNDS):
-        _clear_accounts(life)
-        if _is_cleared(life):
-            break
-    _skip_to(life, life.day(2))  # the ledger collects the bills that a home's credit did not cover
+    _settle_invoices(life)
+    with suppress(NothingToDo):
+        money.write_invoices(life)  # for the earnings that unpaid invoices have held in an account
+        life.check()
+        _settle_invoices(life)
     life.lacks_invoiced_bills = False
     life.check()
     _require_nothing_left(life)
@@ -54,6 +54,14 @@ def _skip_to(life, day):
     """Let the service work only on the last of some days. Nobody lives in the street any more."""
     days.work_until(life, time_s(day, days.STEPS_HOUR), from_s=time_s(day))
     life.check()
+
+
+def _settle_invoices(life):
+    for _ in range(ROUNDS):
+        _clear_accounts(life)
+        if _is_cleared(life):
+            break
+    _skip_to(life, life.day(2))  # the ledger collects the bills that a home's credit did not cover
 
 
 def _clear_accounts(life):

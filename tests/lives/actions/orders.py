@@ -9,6 +9,9 @@ from tests.lives.outcomes import only_if
 NANO_PER_WH = 10_000
 """A price of one cent per kWh."""
 
+MOST_LOCKED_NANO = 3 * 10**9
+"""No order locks more. A home that has paid nothing for seven weeks has used up its credit."""
+
 
 def _has_books(life):
     return is_running(life) and life.street.kind == "peer-to-peer" and life.today in life.street.opened
@@ -18,7 +21,9 @@ def pairs(life):
     """Return the buyers and sellers that can trade. The roof sells more often, but the others may too."""
     street, service = life.street, life.market.service
     homes = [home for home in street.homes_on(life.today) if street.is_inside(home, life.today)]
-    homes = [home for home in homes if service.account(home.name)]
+    accounts = {home.name: service.account(home.name) for home in homes}
+    free_nano = {name: account.free_nano for name, account in accounts.items() if account}
+    homes = [home for home in homes if free_nano.get(home.name, 0) >= MOST_LOCKED_NANO]
     found = [(buyer, seller) for buyer in homes for seller in homes if buyer is not seller]
     found += 3 * [(buyer, seller) for buyer, seller in found if seller.flat == "roof"]
     return [(buyer.name, seller.name) for buyer, seller in found]
