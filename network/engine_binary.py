@@ -111,6 +111,12 @@ def _install_wheel(folder: Path) -> None:
 
 
 ENGINE_VERSION = "0.39.4"
+"""CometBFT 0.40.1 corrects the median of the votes' times, and released verifiers would refuse its blocks.
+
+It also ignores nil votes in old blocks, so a chain might not sync from its genesis. A move needs verifiers
+that accept both medians, and a start from snapshots for such chains.
+"""
+
 MODULE = "github.com/cometbft/cometbft/cmd/cometbft"
 CHOICE = "WATTLOOM_ENGINE"
 """Environment variable that names the program, before PATH and cache are looked at."""
