@@ -76,4 +76,7 @@ class Clerk:
     def _require_unchanged(self, before, what):
         after = self._contents()
         changed = sorted(name for name in {*before, *after} if before.get(name) != after.get(name))
+        if self._life.street.has_overdue_tariff(self._life.today):
+            # Whichever command comes first stores that this tariff is in force.
+            changed = [name for name in changed if not name.startswith("tariffs/")]
         require(not changed, "unchanged", f"{what} has changed {changed}")

@@ -45,6 +45,25 @@ def test_a_last_invoice_empties_the_account_although_an_earlier_one_is_unpaid():
     assert sum(each.home == "bob" for each in life.documents.values()) == 2
 
 
+def test_a_preview_changes_nothing_after_a_session_has_opened_the_first_day_of_new_prices():
+    with Life("peer-to-peer") as life:
+        life.change_price_sheet(supply=28, feed_in=5, day=9)
+        life.wait(days=1)
+        life.wait(days=1)
+        life.clerk.read("invoices")
+        assert life.street.opened[date(2026, 2, 9)].supply == 28
+
+
+def test_new_prices_that_have_begun_during_a_stop_are_not_replaced():
+    with Life("peer-to-peer") as life:
+        life.change_price_sheet(supply=28, feed_in=5, day=5)
+        life.stop_service()
+        life.wait(days=9)
+        life.change_price_sheet(supply=32, feed_in=5, day=5)
+        life.start_service()
+        assert [life.street.opened[date(2026, 2, day)].supply for day in (13, 14)] == [28, 32]
+
+
 def test_a_fault_is_told_as_a_short_test_that_repeats_it(monkeypatch):
     monkeypatch.setattr("market.office.homes.handover.inherited_after", lambda *_: ())
     steps = (

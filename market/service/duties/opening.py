@@ -124,6 +124,7 @@ async def open_days(market: Market) -> list[Message]:
                 note_opened(market.town, day, rules_version)  # first, so that it is true after a crash
                 if await _open_day(market, day, stated):
                     notes.append(Message("the changed tariff holds from %(day)s on", day=day))
+                    notes += await _follow_file(market)  # the change no longer waits
                 notes += await change_over(market, day)
         except (TariffError, BillingError, Refused) as error:
             notes.append(Message("the market is closed from %(day)s on: %(reason)s", day=day, reason=error))

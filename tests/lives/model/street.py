@@ -114,6 +114,10 @@ class Street:
         self.main_tariff.cancel_after(max(last_opened, today))
         self.main_tariff.change(max(valid_from, last_opened + DAY), prices)
 
+    def has_overdue_tariff(self, today):
+        """Tell whether a price sheet has begun on a day that a stopped service has not opened."""
+        return any(max(self.opened) < day <= today for day in self.main_tariff.changes)
+
     def change_meter(self, flat, day, meter):
         self.meters[flat].change(day, meter)
         self.readings = {key: file for key, file in self.readings.items() if key[0] != flat or key[1] < day}
