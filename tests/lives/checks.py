@@ -69,6 +69,7 @@ def documents(life):
     changed = [number for number, document in life.documents.items() if found.get(number) != document]
     require(not changed, "documents", f"these documents have changed or are lost: {changed}")
     require(set(found) == set(range(1, len(found) + 1)), "documents", f"the numbers are {sorted(found)}")
+    life.earlier_documents = len(life.documents)
     if found != life.documents:
         life.documents, life.last_document_on = found, life.today
 
@@ -77,8 +78,10 @@ def bank_files(life):
     """A new bank file collects and pays nothing twice, and uses each customer's present bank account."""
     bank = life.bank
     known = {each.message_id for each in bank.payments if not each.is_file_lost}
-    found = [payment for xml in life.market.bank_files() for payment in payments_in(xml)]
-    for payment in (each for each in found if each.message_id not in known):
+    found = [(file, each) for file, xml in life.market.bank_files().items() for each in payments_in(xml)]
+    for file, payment in found:
+        if payment.message_id in known:
+            continue
         bank.payments.append(payment)
         home = life.street.homes[bank.owners[payment.iban]]
         number = payment.invoice
@@ -90,8 +93,18 @@ def bank_files(life):
             message = f"{collected} cents are collected for {life.documents[number]}"
             require(collected <= life.documents[number].cents, "bank_files", message)
         else:
-            owed = _invoiced_cents(life)[home.name] - bank.expected_cents(bank.payments_of(home.name))
+            owed = _owed_cents(life, home.name, len(life.documents))
+            if file.startswith("payouts-"):  # its name has its last invoice, and the step may have later ones
+                last_number = max(int(file.split("-")[2]), life.earlier_documents)
+                owed = min(owed, _owed_cents(life, home.name, last_number))
             require(owed <= 0, "bank_files", f"after {payment}, {home.name} owes {owed} cents")
+
+
+def _owed_cents(life, home, last_number):
+    """Return what a home will owe for the documents up to a number, once the bank has done its work."""
+    documents = [each for number, each in life.documents.items() if number <= last_number]
+    payments = [each for each in life.bank.payments_of(home) if each.invoice <= last_number]
+    return sum(each.cents for each in documents if each.home == home) - life.bank.expected_cents(payments)
 
 
 def _invoiced_cents(life):

@@ -64,6 +64,13 @@ def test_new_prices_that_have_begun_during_a_stop_are_not_replaced():
         assert [life.street.opened[date(2026, 2, day)].supply for day in (13, 14)] == [28, 32]
 
 
+def test_a_credit_is_paid_out_as_announced_although_an_invoice_follows():
+    with Life("peer-to-peer") as life:
+        life.write_document(home="cleo", kind="credit", cents=9_000)
+        life.wait(days=5)
+    assert [each.cents for each in life.bank.payments_of("cleo")] == [-10_800]
+
+
 def test_a_fault_is_told_as_a_short_test_that_repeats_it(monkeypatch):
     monkeypatch.setattr("market.office.homes.handover.inherited_after", lambda *_: ())
     steps = (

@@ -21,6 +21,7 @@ class World:
     exported_lists: list = field(default_factory=list)
 
     documents: dict = field(default_factory=dict)  # by their numbers, as the customers have got them
+    earlier_documents: int = 0  # how many of them there were before the last step
     last_document_on: date = FIRST_DAY
     other_cents: Counter = field(default_factory=Counter)  # each home's charges and credits
     cancellable: list = field(default_factory=list)  # the numbers of these charges and credits

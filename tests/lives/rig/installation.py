@@ -131,7 +131,7 @@ class Installation:
         }
 
     def bank_files(self):
-        return [file.read_bytes() for file in sorted(self.folder.glob("invoices/bank/*.xml"))]
+        return {file.stem: file.read_bytes() for file in sorted(self.folder.glob("invoices/bank/*.xml"))}
 
     def has_daily_bill(self, home):
         with closing(Town(self.folder).records()) as records:
