@@ -16,13 +16,14 @@ import os
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Self
 
 import psutil
 import typer
@@ -45,12 +46,40 @@ from market.storage.folder import Town
 from wattloom import logs
 
 DAY: Final = timedelta(days=1)
-LOOK_S: Final = 0.5
+LOOK_S: Final = 1.0
 
 BACKUPS: Final = "backups"
 MORE_SIZES: Final = {"meter_files": "readings/**/*", "backup": f"../{BACKUPS}/*.age"}
 
 Figures = dict[str, Any]
+
+
+class MemoryWatch(threading.Thread):
+    """Samples the peak memory of this process with its children, and that of the largest child."""
+
+    peak_mb = child_mb = 0
+    cpu_s = 0.0
+    """The cost of sampling, which grows with the elapsed time."""
+
+    def __enter__(self) -> Self:
+        self._has_ended = threading.Event()
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._has_ended.set()
+        self.join()
+
+    def run(self) -> None:
+        """Sample until the block ends."""
+        service = psutil.Process()
+        while not self._has_ended.is_set():
+            with suppress(psutil.NoSuchProcess):
+                children_mb = [each.memory_info().rss // 10**6 for each in service.children(recursive=True)]
+                self.peak_mb = max(self.peak_mb, service.memory_info().rss // 10**6 + sum(children_mb))
+                self.child_mb = max([self.child_mb, *children_mb])
+            self._has_ended.wait(LOOK_S)
+        self.cpu_s = time.thread_time()
 
 
 class Progress:
@@ -71,11 +100,12 @@ class Progress:
             figures["lacks_work_before_a_stop"] = True
         self._begun.touch()
         before = usage_of(os.getpid())
-        with _watching_memory(figures):
+        with MemoryWatch() as watch:
             yield
         after = usage_of(os.getpid())
-        figures["cpu_s"] = round(after.cpu_s - before.cpu_s, 1)
-        figures["service_cpu_s"] = round(after.own_cpu_s - before.own_cpu_s, 1)
+        figures["cpu_s"] = round(after.cpu_s - before.cpu_s - watch.cpu_s, 1)
+        figures["service_cpu_s"] = round(after.own_cpu_s - before.own_cpu_s - watch.cpu_s, 1)
+        figures |= {"peak_mb": watch.peak_mb, "child_mb": watch.child_mb}
         for name, files in (SIZES | MORE_SIZES).items():
             figures[f"{name}_mb"] = round(megabytes(self._town.glob(files)), 1)
         with self._file.open("a", encoding="utf-8") as file:
@@ -83,32 +113,6 @@ class Progress:
         self._begun.unlink()
         self.steps[step] = figures
         print(json.dumps(figures), flush=True)
-
-
-@contextmanager
-def _watching_memory(figures: Figures) -> Iterator[None]:
-    """Keep the peak memory of this process with its children, and that of the largest child, in `figures`."""
-    has_ended = threading.Event()
-    figures |= {"peak_mb": 0, "child_mb": 0}
-
-    def watch() -> None:
-        service = psutil.Process()
-        while True:
-            with suppress(psutil.NoSuchProcess):
-                children_mb = [each.memory_info().rss // 10**6 for each in service.children(recursive=True)]
-                total_mb = service.memory_info().rss // 10**6 + sum(children_mb)
-                figures["peak_mb"] = max(figures["peak_mb"], total_mb)
-                figures["child_mb"] = max([figures["child_mb"], *children_mb])
-            if has_ended.wait(LOOK_S):
-                return
-
-    watcher = threading.Thread(target=watch)
-    watcher.start()
-    try:
-        yield
-    finally:
-        has_ended.set()
-        watcher.join()
 
 
 @dataclass(frozen=True, slots=True)

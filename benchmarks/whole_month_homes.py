@@ -118,10 +118,13 @@ def _check_amounts(documents: Iterable[IssuedInvoice], month: Month, *, is_corre
 
 
 def _check_bank_files(town: Town, issued: Sequence[IssuedInvoice]) -> dict[str, float]:
-    """Stop unless each file adds up, and the files move what each customer's documents ask for."""
+    """Stop unless each file adds up, and the files move what each customer's documents ask for.
+
+    Earnings that have already paid for days of the next month are not paid out, but carried forward.
+    """
     asked_cents = Counter[str]()
     for document in issued:
-        asked_cents[iban_of(_row_of(document) + 1)] += document.asked_cents
+        asked_cents[iban_of(_row_of(document) + 1)] += document.asked_cents - document.payment.carried_cents
     payments = list[bank.Item]()
     for file in (town.invoices / "bank").glob("*.xml"):
         items = [item for batch in bank.orders_in(file, date.min) for item in batch.items]
@@ -136,4 +139,9 @@ def _check_bank_files(town: Town, issued: Sequence[IssuedInvoice]) -> dict[str, 
         wrong = [iban for iban in {*asked_cents, *moved_cents} if asked_cents[iban] != moved_cents[iban]]
         raise SystemExit(f"the bank files are wrong for {len(wrong)} accounts, such as {wrong[0]}")
     debits = sum(item.amount > 0 for item in payments)
-    return {"debits": debits, "payouts": len(payments) - debits, "moved_eur": moved_cents.total() / 100}
+    return {
+        "debits": debits,
+        "payouts": len(payments) - debits,
+        "moved_eur": moved_cents.total() / 100,
+        "carried_eur": sum(each.payment.carried_cents for each in issued) / 100,
+    }
