@@ -1,7 +1,7 @@
 """The monthly collection: record bank payments and payouts on the ledger, each exactly once."""
 
 import asyncio
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 
 from chaincode.accounts import keys
 from chaincode.accounts.errors import InsufficientFunds
@@ -25,6 +25,7 @@ from network.client import AsyncClient, Refused, whole
 
 PAGE_PAYMENTS = PAGE_ACCOUNTS = 1_000
 AT_ONCE = 8
+PAYOUTS_AT_ONCE = 32
 
 
 class Collection(Record, frozen=True, kw_only=True):
@@ -65,25 +66,45 @@ async def take_out(
     ----------
     from_credit : the numbers of those that may use a home's credit, as they stand against unpaid invoices
     """
-    paid = []
-    for invoice in invoices:
-        amount_nano = -invoice.payment.ledger_nano
-        try:
-            if amount_nano > 0:
-                await _count_once(client, "accounts:burn", invoice.party_id, amount_nano, invoice.reference)
-        except Refused as refusal:
-            if refusal.code == NotFound.code:  # a restored ledger lacks the account until the home is billed
-                continue
-            if refusal.code != InsufficientFunds.code:
-                raise
-            # `burn` checks the balance first, so it may refuse a payout that it made before a crash.
-            if await find_payments(
-                client, [PaymentRef(party_id=invoice.party_id, reference=invoice.reference)]
-            ) or (invoice.number in from_credit and await _take_from_credit(client, invoice)):
-                paid.append(invoice)
-        else:
-            paid.append(invoice)
-    return paid
+    invoices = list(invoices)
+    paid = set[int]()
+    for some in _in_batches([each for each in invoices if each.payment.ledger_nano < 0]):
+        payouts = (_take_out_one(client, each, may_use_credit=each.number in from_credit) for each in some)
+        outcomes = await asyncio.gather(*payouts, return_exceptions=True)  # none may outlive the caller's lock
+        for invoice, outcome in zip(some, outcomes, strict=True):
+            if isinstance(outcome, BaseException):
+                raise outcome
+            if outcome:
+                paid.add(invoice.number)
+    return [each for each in invoices if each.payment.ledger_nano >= 0 or each.number in paid]
+
+
+def _in_batches(payouts: Sequence[IssuedInvoice]) -> Iterator[list[IssuedInvoice]]:
+    """Yield payouts that can share a block. Those of one home stay in order, as it may lack money for all."""
+    batch = dict[str, IssuedInvoice]()
+    for invoice in payouts:
+        if invoice.party_id in batch or len(batch) == PAYOUTS_AT_ONCE:
+            yield list(batch.values())
+            batch = {}
+        batch[invoice.party_id] = invoice
+    yield list(batch.values())
+
+
+async def _take_out_one(client: LedgerClient, invoice: IssuedInvoice, *, may_use_credit: bool) -> bool:
+    """Debit a payout; return whether the ledger has it now."""
+    amount_nano = -invoice.payment.ledger_nano
+    try:
+        await _count_once(client, "accounts:burn", invoice.party_id, amount_nano, invoice.reference)
+    except Refused as refusal:
+        if refusal.code == NotFound.code:  # a restored ledger lacks the account until the home is billed
+            return False
+        if refusal.code != InsufficientFunds.code:
+            raise
+        # `burn` checks the balance first, so it may refuse a payout that it made before a crash.
+        if await find_payments(client, [PaymentRef(party_id=invoice.party_id, reference=invoice.reference)]):
+            return True
+        return may_use_credit and await _take_from_credit(client, invoice)
+    return True
 
 
 async def _take_from_credit(client: LedgerClient, invoice: IssuedInvoice) -> bool:

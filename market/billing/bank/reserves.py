@@ -13,7 +13,7 @@ from typing import Final
 from chaincode.accounts.records import Account, Reservation
 from chaincode.api import Record
 from chaincode.api.errors import UnknownFunction
-from market.billing.bank.collection import read_accounts
+from market.billing.bank.collection import find_accounts
 from market.billing.bank.items import Receivables
 from market.billing.bank.waiting_payments import waiting_numbers
 from market.billing.invoicing.issued import IssuedInvoice
@@ -62,7 +62,7 @@ async def reserve_for_run(
     needed: Counter[str] = Counter()
     for payout in payouts:
         needed[payout.party_id] += payout.amount_nano
-    now = await read_accounts(client, needed)
+    now = await find_accounts(client, list(needed))
     return all(now[it].own_nano >= min(nano, before[it].own_nano) for it, nano in needed.items())
 
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Account
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.metering.records import Quality as Vouching
-from market.billing.bank.collection import read_accounts
+from market.billing.bank.collection import find_accounts
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import BilledPeriod, read_billed, read_trades_of
 from market.billing.bills.services import read_served
@@ -120,14 +120,7 @@ class TownMonth(NamedTuple):
 
 async def read_known_accounts(office: InvoiceRunContext, homes: Iterable[str]) -> dict[str, Account]:
     """Return homes' accounts by party id; a home that the ledger has never billed may have none."""
-    found: dict[str, Account] = {}
-    for party_id in map(office.town.party, homes):
-        try:
-            found |= await read_accounts(office.bank, [party_id])
-        except Refused as refusal:
-            if refusal.code != "NOT_FOUND":
-                raise
-    return found
+    return await find_accounts(office.bank, [office.town.party(home) for home in homes])
 
 
 async def read_month(

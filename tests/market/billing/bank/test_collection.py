@@ -1,5 +1,7 @@
 """A refusal by the ledger is reported, and never taken for a spent payout or a missing account."""
 
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 
@@ -67,3 +69,33 @@ async def test_a_run_stops_if_its_payouts_cannot_be_reserved(office, sample):
     before = await read_accounts(office.client, [SUN])
     with pytest.raises(Refused, match="needs another role"):
         await reserve_for_run(Refusing(office.client, "accounts:reserve"), [payout(sample, 100)], before)
+
+
+class Overlapping:
+    """Passes transactions on to a client, and notes which homes' transactions were under way together."""
+
+    def __init__(self, client):
+        self.evaluate = client.evaluate
+        self._client = client
+        self._waiting = []
+        self.together = []
+
+    async def submit(self, function, arguments, result_type):
+        self._waiting.append(arguments.party_id)
+        self.together.append(list(self._waiting))
+        await asyncio.sleep(0)
+        self._waiting.remove(arguments.party_id)
+        return await self._client.submit(function, arguments, result_type)
+
+
+async def test_payouts_of_different_homes_are_sent_together_and_those_of_one_home_in_order(office, sample):
+    tom = "community.tom"
+    office.bill("tom", -10_000)
+    first = replace(payout(sample, 1_500), number=1)
+    of_tom = replace(payout(sample, 100), number=2, party_id=tom)
+    uncovered = replace(payout(sample, 1_000), number=3)
+    debit = replace(payout(sample, -100), number=4)
+    client = Overlapping(office.client)
+    assert await take_out(client, [first, of_tom, uncovered, debit]) == [first, of_tom, debit]
+    assert client.together == [[SUN], [SUN, tom], [SUN]]
+    assert office.balance("sun") == 500
