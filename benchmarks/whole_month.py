@@ -38,10 +38,11 @@ from market.office.customers.lookup import CUSTOMERS
 from market.office.invoice_runs.process import Invoicing
 from market.service.duties.monthly_invoices import write_held_back, write_invoices
 from market.service.hosting import SilentHouses
+from market.service.schedule import events_of
 from market.service.serving import collect_garbage_rarely
 from market.simulation.replay.practice.customers import UTILITY
 from market.simulation.replay.run import Simulation, simulating
-from market.storage.agenda import DONE, Duty, Event, events_of
+from market.storage.agenda import DONE, Duty, Event
 from market.storage.folder import Town
 from wattloom import logs
 
