@@ -178,7 +178,7 @@ class Service:
             raise SystemExit(f"a duty is not done: {entry or event}")
 
     async def _do(self, wanted: Event) -> None:
-        """Do one duty, and skip those before it. The agenda has no end, so later ones must pass the filter."""
+        """Do one duty, and skip earlier ones. Later ones pass the filter, or the agenda would not end."""
         await self._simulation.run_until(
             wanted.at_s, lambda *_: None, only=lambda event: event == wanted or event.at_s > wanted.at_s
         )

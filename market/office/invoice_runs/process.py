@@ -6,6 +6,7 @@ writes what is missing.
 """
 
 import asyncio
+import gc
 import os
 import subprocess
 import sys
@@ -32,6 +33,7 @@ from market.office.invoice_runs.run import clerks_run, write_run
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from network.client import Client, ClientError
+from network.gateway.server import YOUNG_OBJECTS
 from wattloom.health import is_foreseen, reason_of
 from wattloom.logs import configure, log
 from wattloom.messages import Message, message_of, raised_message
@@ -220,6 +222,7 @@ def _end_with_parent() -> None:
 
 def _main() -> None:
     configure()
+    gc.set_threshold(YOUNG_OBJECTS)  # by default, scanning a month's bills takes a tenth of the run
     threading.Thread(target=_end_with_parent, daemon=True).start()
     request = msgspec.json.decode(sys.argv[1], type=_ServiceRequest | _PortalRequest)
     folder = Path(request.folder)
