@@ -223,19 +223,17 @@ async def _serve(town: Town, month: homes.Month, progress: Progress) -> None:
             await service.close()
 
 
-def run(folder: Path, count: int, days: int) -> dict[str, Figures]:
-    """Run the steps that are not finished yet, and check the outcome. Return the figures of all steps."""
+def run(folder: Path, count: int, days: int) -> dict[str, float]:
+    """Run the steps that are not finished yet, check the outcome, and return its totals."""
     month = homes.Month(count, days_of(FIRST)[-days:])
-    path = folder / "town"
+    path = folder.resolve() / "town"
     if not path.exists():
         make_town(path, [], 1, Kind.SHARING)
         (path / CUSTOMERS).write_text(UTILITY, encoding="utf-8")
     town = Town(path)
-    progress = Progress(folder)
-    asyncio.run(_serve(town, month, progress))
+    asyncio.run(_serve(town, month, Progress(folder)))
     require_no_failed_timers(town.ledger())
-    print(json.dumps(homes.check_outcome(town, month)))
-    return progress.steps
+    return homes.check_outcome(town, month)
 
 
 def main(
@@ -246,7 +244,7 @@ def main(
     """Run a month, or go on with it, and print each step's figures as a line of JSON."""
     logs.configure("warning")
     collect_garbage_rarely()
-    run(folder, count, days)
+    print(json.dumps(run(folder, count, days)))
 
 
 if __name__ == "__main__":
