@@ -1,111 +1,145 @@
-"""How long a visitor of `make serve` waits for its address, its first trades and its whole tour.
+"""How long a visitor of `make serve` waits for its address, its first stops and its whole tour.
 
     python -m benchmarks.demo_start
-    python -m benchmarks.demo_start --commit 8be2667 --kind sharing --engine cometbft
+    python -m benchmarks.demo_start --kind sharing --engine cometbft --against ../earlier-release
 
-It clones a commit and installs its packages. It then measures a first start with an empty cache, and a later
-one. Both are watched as a browser does, by one request for `/demo.json` a second.
+It measures a first start, which replays the past, and a later one, which copies it. The modules and the home
+solver are compiled beforehand. Each demo must then show a billed day, a joint plan and every home's invoice.
 """
 
 import json
 import os
-import signal
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import suppress
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from http.cookiejar import CookieJar
 from pathlib import Path
 from typing import Annotated, Any, Final, NamedTuple
-from urllib.request import ProxyHandler, build_opener
+from urllib.parse import urlencode
+from urllib.request import HTTPCookieProcessor, ProxyHandler, build_opener
 
 import typer
 
+from benchmarks.processes import HERE, usage_of
+from market.commands.market.demo import LATER_MODULES
+from market.commands.market.example import PASSWORD, STAFF
 from wattloom.ports import free_address
 from wattloom.processes import cache_folder
-from wattloom.terminal import show_table, tell
+from wattloom.terminal import show_table
 
-POLL_S: Final = 1.0
-TIMEOUT_S: Final = 60
+TIMEOUT_S: Final = 300
+
+COPIED, ADDRESS = "copied from the cache", "watch them at"
+FIRST_STOPS, READY = "first stops are open", "the demo is ready"
+"""The words with which the demo announces each stage of its start."""
+
+WARM_UP: Final = f"""
+import {", ".join(LATER_MODULES)}, market.commands.market.demo, market.commands.market.showing
+import market.billing.pdf.invoice_pdf, market.portal.app
+from market.homes.community_solver import compile_solvers
+compile_solvers(is_admm_only=True)
+"""
 
 
-class Waits(NamedTuple):
-    """The time until the address answers, a stop is open, and all are open, s."""
+class Wait(NamedTuple):
+    """The CPU time of a demo and its children until a stage, and the time on the clock, s."""
 
-    address_s: float
-    first_stop_s: float
-    tour_s: float
+    cpu_s: float
+    wall_s: float
 
 
-def measure(clone: Path, variables: list[str], address: str, cache: Path) -> Waits:
-    """Run `make serve` in a clone until its tour is open."""
-    ignored = ("NUMBA_CACHE_DIR", "WATTLOOM_DEMO_CACHE", "PYTHONPYCACHEPREFIX", "PYTHONPATH")
+def environment_of(source: Path, cache: Path) -> dict[str, str]:
+    """Return the variables with which a checkout's demo saves its past in `cache`."""
+    ignored = ("WATTLOOM_DEMO_CACHE", "PYTHONDONTWRITEBYTECODE")
     environment = {name: value for name, value in os.environ.items() if name not in ignored}
-    environment["XDG_CACHE_HOME"] = str(cache)
-    command = ["make", "serve", f"ADDRESS={address}", *variables]
-    address_s = first_stop_s = 0.0
-    began_s = time.monotonic()
-    with subprocess.Popen(command, cwd=clone, env=environment, process_group=0) as demo:
+    environment.setdefault("NUMBA_CACHE_DIR", str(cache_folder() / "compiled"))
+    (cache / "wattloom").mkdir()
+    (cache / "wattloom/engine").symlink_to(cache_folder() / "engine")
+    return environment | {"XDG_CACHE_HOME": str(cache), "PYTHONPATH": str(source)}
+
+
+def measure(options: list[str], address: str, environment: dict[str, str]) -> dict[str, Wait]:
+    """Run a demo until it is ready, and return the waits by the words of their stages."""
+    command = [sys.executable, "-P", "-m", "wattloom", "market", "demo", "--address", address, *options]
+    with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as demo:
         try:
-            while demo.poll() is None:
-                page = _read_page(address)
-                elapsed_s = time.monotonic() - began_s
-                if page is not None:
-                    address_s = address_s or elapsed_s
-                    if page["phase"] == "running":
-                        _check_result(page)
-                        return Waits(address_s, first_stop_s or elapsed_s, elapsed_s)
-                    if page.get("open_paths"):
-                        first_stop_s = first_stop_s or elapsed_s
-                time.sleep(POLL_S)
+            waits = _follow(demo.pid, demo.stderr or ())
+            _check_outcome(address)
         finally:
-            with suppress(ProcessLookupError):
-                os.killpg(demo.pid, signal.SIGINT)
-    raise RuntimeError(f"the demo has ended with exit code {demo.returncode} before its tour was open")
+            demo.terminate()
+            demo.communicate()
+    return waits
 
 
-def _check_result(page: dict[str, Any]) -> None:
-    """Require bills with energy between neighbours."""
-    result = page["neighbourhood"].get("result")
-    if result is not None and not (result["day"] and result["energy_wh"]):
-        raise RuntimeError("the tour has opened without a billed day on which neighbours exchanged energy")
+def _follow(process_id: int, lines: Iterable[str]) -> dict[str, Wait]:
+    """Read a demo's output until it is ready."""
+    began_s = time.monotonic()
+    waits = {}
+    said = ""
+    for line in lines:
+        said += line
+        for words in (COPIED, ADDRESS, FIRST_STOPS, READY):
+            if words in line:
+                waits[words] = Wait(usage_of(process_id).cpu_s, time.monotonic() - began_s)
+        if READY in waits:
+            waits.setdefault(FIRST_STOPS, waits[READY])  # a copied past opens all stops at once
+            return waits
+    raise RuntimeError(f"the demo has ended before it was ready:\n{said}")
 
 
-def _read_page(address: str) -> dict[str, Any] | None:
-    """Return the figures of the start page; None if the portal does not listen yet."""
-    try:
-        with build_opener(ProxyHandler({})).open(f"http://{address}/demo.json", timeout=TIMEOUT_S) as answer:
+def _check_outcome(address: str) -> None:
+    """Refuse the figures of a demo whose past has left work undone."""
+    browser = build_opener(ProxyHandler({}), HTTPCookieProcessor(CookieJar()))
+    form = urlencode({"name": STAFF, "password": PASSWORD}).encode()
+    browser.open(f"http://{address}/sign-in", form, TIMEOUT_S).close()
+
+    def read(path: str) -> dict[str, Any]:
+        with browser.open(f"http://{address}{path}", timeout=TIMEOUT_S) as answer:
             return dict(json.load(answer))
-    except OSError:
-        return None
+
+    street = read("/demo.json")["neighbourhood"]
+    if not (street["result"]["day"] and street["result"]["energy_wh"]):
+        raise RuntimeError("the tour has opened without a billed day on which neighbours exchanged energy")
+    if not read("/console/session.json")["iterations"]:
+        raise RuntimeError("the tour has opened without a joint plan")
+    invoiced = {invoice["home"] for invoice in read("/office/invoices.json")["listed"]}
+    if invoiced != {home["home"] for home in street["homes"]}:
+        raise RuntimeError("the tour has opened without an invoice for each home")
 
 
 def main(
-    commit: Annotated[str, typer.Option(help="Commit whose demo is measured.")] = "HEAD",
     engine: Annotated[str, typer.Option(help="Ledger engine: solo or cometbft.")] = "solo",
     kind: Annotated[str, typer.Option(help="Kind of market: peer-to-peer or sharing.")] = "peer-to-peer",
+    against: Annotated[
+        Path | None, typer.Option(exists=True, file_okay=False, help="Checkout of a release to compare with.")
+    ] = None,
 ) -> None:
     """Measure the demo's starts, and print their times. A network has no cache, so it starts only once."""
-    address = free_address()
+    sources = [HERE.parent] if against is None else [HERE.parent, against.resolve()]
+    starts = ("first", "later") if engine == "solo" else ("first",)
     rows = []
-    with tempfile.TemporaryDirectory(prefix="wattloom-bench-") as scratch:
-        clone = Path(scratch, "clone")
-        cache = Path(scratch, "cache")
-        (cache / "wattloom").mkdir(parents=True)
-        (cache / "wattloom/engine").symlink_to(cache_folder() / "engine")
-        for command in (
-            ["git", "clone", "--quiet", "--no-checkout", ".", str(clone)],
-            ["git", "-C", str(clone), "checkout", "--quiet", "--detach", commit],
-        ):
-            subprocess.run(command, check=True)
-        install = ["make", "-C", str(clone), f"PYTHON={sys.executable}", ".venv/.run"]
-        began_s = time.monotonic()
-        subprocess.run(install, check=True)
-        tell(f"the installation has taken {time.monotonic() - began_s:.0f} s")
-        for start in ("first", "later") if engine == "solo" else ("first",):
-            waits = measure(clone, [f"ENGINE={engine}", f"MARKET={kind}"], address, cache)
-            rows.append([start, *(f"{seconds:.1f}" for seconds in waits)])
-    show_table(["start", "address answers, s", "first stop is open, s", "whole tour is open, s"], rows)
+    with ExitStack() as stack:
+        caches = [stack.enter_context(tempfile.TemporaryDirectory(prefix="wattloom-bench-")) for _ in sources]
+        environments = [environment_of(*each) for each in zip(sources, map(Path, caches), strict=True)]
+        for environment in environments:
+            subprocess.run([sys.executable, "-P", "-c", WARM_UP], env=environment, check=True)
+        addresses = [free_address() for _ in sources]  # a past is saved for one address
+        start_demo = partial(measure, ["--engine", engine, "--kind", kind])
+        # The releases run side by side, because the speed of a shared machine changes within minutes.
+        pool = stack.enter_context(ThreadPoolExecutor(len(sources)))
+        for start in starts:
+            for source, waits in zip(sources, pool.map(start_demo, addresses, environments), strict=True):
+                if start == "later" and COPIED not in waits:
+                    raise RuntimeError(f"{source}: the later start has not copied its past")
+                cpu = [f"{waits[words].cpu_s:.1f}" for words in (ADDRESS, FIRST_STOPS, READY)]
+                rows.append([source.name, start, *cpu, f"{waits[READY].wall_s:.1f}"])
+    columns = ["address, CPU s", "first stops, CPU s", "ready, CPU s", "ready, s"]
+    show_table(["release", "start", *columns], rows)
 
 
 if __name__ == "__main__":

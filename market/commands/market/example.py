@@ -78,6 +78,9 @@ SHORT_PAST_BILLS: Final = "00:30"
 SHORT_PAST_ENDS: Final = "10:00"
 """A short past ends at this time after its only bills, when the homes trade solar power."""
 
+SHORT_PAST_SLOT_S: Final = HOUR_S
+"""The slot length of a solo demo with a short past, s. The time to replay a day grows with its slots."""
+
 SUNNY_HISTORY: Final = timedelta(days=5)
 """The sunny days begin this much earlier before a short past, because its agents have no time to learn."""
 
@@ -170,8 +173,8 @@ def open_example(
         kind=kind,
         settings=settings,
     )
-    data = data or _generated(path, homes, Past(past_days, is_short))
-    return _furnished(_longest(opening, data, past_days), "town")
+    data = data or _generated(path, homes, Past(past_days, is_short), _slot_s(path, is_short=is_short))
+    return _furnished(_longest(opening, data, past_days), "town", is_short=is_short)
 
 
 def open_two_examples(
@@ -204,9 +207,9 @@ def open_two_examples(
         kind=kind,
         settings=settings,
     )
-    data = data or _generated(path / "all", homes, Past(past_days, is_short), is_lopsided=True)
+    data = data or _generated(path / "all", homes, Past(past_days, is_short), SLOT_S, is_lopsided=True)
     made = _longest(opening, data, past_days)
-    return [_furnished(each, HOST) for each in made]
+    return [_furnished(each, HOST, is_short=is_short) for each in made]
 
 
 def is_peer_to_peer(example: Replayed) -> bool:
@@ -214,10 +217,22 @@ def is_peer_to_peer(example: Replayed) -> bool:
     return example.town.settings.trading.kind == "peer-to-peer"
 
 
-def _generated(path: Path, homes: int, past: Past, *, is_lopsided: bool = False) -> Path:
+def _slot_s(path: Path, *, is_short: bool) -> int:
+    """Return the slot length of a solo demo's generated homes. A kept demo keeps its own."""
+    if (path / SETTINGS).exists():
+        return Town(path).settings.slot_s
+    return SHORT_PAST_SLOT_S if is_short else SLOT_S
+
+
+def _generated(path: Path, homes: int, past: Past, slot_s: int, *, is_lopsided: bool = False) -> Path:
     """Return a file of generated homes. A short past, or one of several days, includes the last of May."""
     generate = partial(
-        generated_homes, path, homes=homes, days=past.days + WATCHED_DAYS, is_lopsided=is_lopsided
+        generated_homes,
+        path,
+        homes=homes,
+        days=past.days + WATCHED_DAYS,
+        slot_s=slot_s,
+        is_lopsided=is_lopsided,
     )
     if past.is_short:
         first = PRESENT.replace(day=1) - timedelta(days=1)
@@ -247,20 +262,22 @@ def _longest(opening: Callable[..., T], data: Path, past_days: int) -> T:
     raise SettingsError(f"{data}: has too few days; a market needs {LOAD_DAYS + 1 + DAYS[-1]} in a row")
 
 
-def _furnished(made: Replayed, books_of: str) -> Replayed:
+def _furnished(made: Replayed, books_of: str, *, is_short: bool) -> Replayed:
     """Give a new town its devices and the demo's settings; its homes use the order books of `books_of`."""
     settings = made.town.path / SETTINGS
     text = settings.read_text(encoding="utf-8")
     if NO_BOOKS not in text:
         return made
     _equip(made)
+    if not is_short:  # agents at home are slow to replay, so after a short past they join with the present
+        move_agents_home(made)
     text = text.replace(NO_BOOKS, f'market = "{books_of}"').replace("# co2_g_per_kwh", "co2_g_per_kwh")
     settings.write_text(text, encoding="utf-8")
     return replace(made, town=Town(made.town.path))
 
 
 def _equip(example: Replayed) -> None:
-    """Give every fifth home a car and a heat pump, let some agents place orders, and run three at home."""
+    """Give every fifth home a car and a heat pump, and let some agents place orders."""
     records = example.town.records()
     pump = None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump()
     for home in _sunny_first(example, records)[::5]:
@@ -268,11 +285,25 @@ def _equip(example: Replayed) -> None:
     records.change_household(_sunny_first(example, records)[0], appliances=APPLIANCES)
     for home in _ordering(_sunny_first(example, records)):
         records.choose_orders(home, allowed=True)
-    if len(at_home := _sunny_first(example, records)[2::2][:MIN_AGENTS]) == MIN_AGENTS:
-        for home in at_home:
-            move_home(example.town, records, home)
     _measure_history(example, records)
     records.close()
+
+
+def move_agents_home(example: Replayed) -> bool:
+    """Give three homes their own agent, unless they have one already; tell whether any has moved."""
+    with example.town.records() as records:
+        names = _with_own_agent(_sunny_first(example, records))
+        if not all(home.is_hosted for home in records.households_of(names).values()):
+            return False
+        for name in names:
+            move_home(example.town, records, name)
+    return bool(names)
+
+
+def _with_own_agent(homes: list[str]) -> list[str]:
+    """Return the homes that run their own agent in the present; none if too few could mask their plans."""
+    chosen = homes[2::2][:MIN_AGENTS]
+    return chosen if len(chosen) == MIN_AGENTS else []
 
 
 def prepare_for_visit(examples: Sequence[Replayed], past: Past, urls: Sequence[str]) -> None:
@@ -329,11 +360,13 @@ def connect(examples: Sequence[Replayed]) -> list[Replayed]:
 
 
 def cast_of(example: Replayed) -> list[str]:
-    """Return the visitor's home, followed by the other hosted homes, those with least PV surplus first."""
+    """Return the visitor's home, then the others that stay hosted, those with least PV surplus first."""
     with example.town.records() as records:
-        shown, *others = _sunny_first(example, records)
+        homes = _sunny_first(example, records)
         hosted = {each.home for each in records.households() if each.is_hosted}
-    return [shown, *(each for each in reversed(others) if each in hosted)]
+    staying = hosted.difference(_with_own_agent(homes))
+    shown, *others = homes
+    return [shown, *(each for each in reversed(others) if each in staying)]
 
 
 def _measure_history(example: Replayed, records: Records) -> None:

@@ -36,6 +36,7 @@ from market.simulation.replay.clerk import book_first_payment
 from market.simulation.replay.cooling import cooling_costs
 from market.simulation.replay.failures import FailureLimit
 from market.simulation.replay.families import LOOK_S, let_agents_answer
+from market.simulation.replay.own_agents import own_agents
 from market.simulation.replay.prepared_trades import Family
 from market.simulation.replay.public_offers import begin_standing_sales, keep_buying, keep_offering
 from market.simulation.replay.skipping import is_night, skip_slot, skip_to
@@ -117,7 +118,9 @@ async def _begin_present(run: DemoRun) -> Notes:
     """Start what would have slowed the past, and the visitor's clock; return what the visitor may try."""
     state, stack, markets = run.state, run.stack, run.together.markets
     first = run.examples[0]
-    for market in markets:
+    for shown, market in zip(run.examples, markets, strict=True):
+        if state.has_short_past and example.move_agents_home(shown):
+            await stack.enter_async_context(own_agents(market, shown.houses))
         # A resumed market has done no duty yet that lists its homes.
         await gather(market, market.day(int(market.clock.seconds())))
         await stack.enter_async_context(running(keep_mailing_in_simulation(market)))

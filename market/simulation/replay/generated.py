@@ -28,6 +28,7 @@ def generated_homes(
     homes: int,
     days: int,
     traded_from: date | None = None,
+    slot_s: int = SLOT_S,
     is_lopsided: bool = False,
     sunshine: Callable[[date], float] = lambda _: 1,
     warming_k: Callable[[date], float] = lambda _: 0,
@@ -47,13 +48,21 @@ def generated_homes(
             raise SettingsError(
                 f"{file}: has another market's days; delete it, or name a new folder with --to"
             )
-        if len(starts) < homes * (LOAD_DAYS + 1 + days) * 86_400 // SLOT_S:
+        if len(starts) < homes * (LOAD_DAYS + 1 + days) * 86_400 // slot_s:
             raise SettingsError(f"{file}: has fewer homes or days; name a new folder with --to")
     else:
         file.parent.mkdir(parents=True, exist_ok=True)
         days += LOAD_DAYS + 1
         _write_weather(weather_beside(file), first=first, days=days, warming_k=warming_k)
-        write_generated(file, homes=homes, first=first, days=days, is_lopsided=is_lopsided, sunshine=sunshine)
+        write_generated(
+            file,
+            homes=homes,
+            first=first,
+            days=days,
+            slot_s=slot_s,
+            is_lopsided=is_lopsided,
+            sunshine=sunshine,
+        )
     return file
 
 

@@ -47,7 +47,7 @@ FOR_EVER_S: Final = 2**40
 
 
 def move_home(town: Town, records: Records, name: str) -> None:
-    """Move a simulated home from the hosted agent to its own, with its devices and telemetry."""
+    """Move a simulated home from the hosted agent to its own, with its devices, telemetry and plans."""
     home = records.household(name)
     if home is None or not home.is_hosted:
         return
@@ -56,6 +56,14 @@ def move_home(town: Town, records: Records, name: str) -> None:
         own.put_households([home])
         for midnight, readings in records.readings(0, FOR_EVER_S, source=Source.LIVE, home=name).items():
             own.put_readings(midnight, readings, source=Source.LIVE)
+        # In a running market, the new agent keeps to what the hosted one has planned and promised.
+        if plan := records.plans(name).get(name):
+            own.put_plans({name: plan})
+            today = town.settings.calendar.day(plan.from_s)
+            midnight = town.settings.slots_of(today).start
+            if name in (flows := records.day_flows(midnight)):
+                own.put_day_plans(midnight, {name: records.day_plans(midnight)[name]}, {name: flows[name]})
+    records.forget_plan(name)
     key = town.agent(name).key.public_key.spki.hex()
     records.put_households([replace(without(home, KINDS), own_agent=key)])
 

@@ -115,12 +115,12 @@ def test_a_single_compressed_meter_file_gives_the_demo_its_homes(tmp_path):
         assert [home.meter for home in records.households()] == ["h0", "h1"]
 
 
-def opened(path, *, past_days=None, data=None, kind="sharing", quick=False):
+def opened(path, *, past_days=None, data=None, kind="sharing", quick=False, homes=2):
     [made], state = _open(
         path,
         None,
         ["http://localhost:8470"],
-        homes=2,
+        homes=homes,
         data=data,
         speed=60,
         past_days=past_days,
@@ -152,6 +152,33 @@ def test_a_quick_demo_bills_the_last_of_may_unless_it_is_given_its_past_days(tmp
     assert resumed.first == made.first
     made, past_days = opened(tmp_path / "long", quick=True, past_days=3)
     assert (made.first, past_days, made.town.settings.day.bills) == (date(2026, 5, 30), 3, "08:00")
+
+
+@pytest.mark.long
+def test_only_a_short_past_has_hourly_slots_and_a_kept_demo_keeps_its_own(tmp_path, monkeypatch):
+    short, _ = opened(tmp_path / "short", quick=True)
+    longer, _ = opened(tmp_path / "longer", quick=True, past_days=2)
+    assert (short.town.settings.slot_s, longer.town.settings.slot_s) == (3_600, 1_800)
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(example, "SHORT_PAST_SLOT_S", 1_800)
+        opened(tmp_path / "kept", quick=True)
+    (tmp_path / "kept-homes.csv").unlink()
+    resumed, _ = opened(tmp_path / "kept", quick=True)
+    assert (resumed.town.settings.slot_s, resumed.measured.slot_s) == (1_800, 1_800)
+
+
+@pytest.mark.long
+def test_three_agents_move_home_once_after_a_short_past_and_the_neighbours_stay_the_same(tmp_path):
+    made, _ = opened(tmp_path / "town", quick=True, homes=7)
+    cast = example.cast_of(made)
+    with made.town.records() as records:
+        assert all(home.is_hosted for home in records.households())
+        assert example.move_agents_home(made)
+        assert not example.move_agents_home(made)
+        hosted = {home.home for home in records.households() if home.is_hosted}
+    assert len(hosted) == 4
+    assert set(cast) == hosted
+    assert example.cast_of(made) == cast
 
 
 def test_a_peer_to_peer_demo_of_measured_homes_lets_all_agents_order_and_keeps_its_kind(tmp_path, capsys):

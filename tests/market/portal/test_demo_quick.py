@@ -11,13 +11,16 @@ from contextlib import closing, contextmanager
 import pytest
 
 from market.commands.market.example import PASSWORD
+from market.simulation.replay.own_agents import FOLDER
 from market.storage.agenda import Duty
 from market.storage.folder import Town
+from market.storage.records import Records
 from tests.market.portal.browsers import STILL, running_chromium
 from tests.market.portal.demos import running_demo
 from tests.market.portal.touring import STEPS, follow_tour, incomplete_duties, skip_to
 from tests.market.portal.visitor import place_suggested_order, sell_as_suggested, signed_in
 from tests.network.waiting import wait_for
+from wattloom import DAY_S
 
 SHOWN_AT_STOP = {
     "Your home": r"€\d\.\d\d better off",
@@ -114,6 +117,7 @@ def test_the_quick_demo_has_no_empty_stop_at_noon_or_late_in_the_evening(tmp_pat
         )
         with market_left_open(anna):
             assert follow_tour(demo.url, check_stop_is_filled) == STEPS
+            check_agents_at_home(demo.folder, staff("/console/session.json")["session"])
             skip_to(staff, "bill")
             wait_for_banner(r"1 Jun, 2[23]:.*Demo, 60")
             assert follow_tour(demo.url, check_stop_is_filled) == STEPS
@@ -140,7 +144,7 @@ def check_opening(url):
     assert session["converged"]
     alone, together = session["street"]["alone"], session["street"]["together"]
     assert together["drawn_wh"] < alone["drawn_wh"]
-    assert together["drawn_wh"] - together["fed_in_wh"] == sum(together["flow_w"]) // 2
+    assert together["drawn_wh"] - together["fed_in_wh"] == sum(together["flow_w"])
     assert session["home"]["account"] == "anna"
     assert 0 < session["home"]["sold_wh"] < session["session"]["traded_wh"]
     with running_chromium() as browser:
@@ -148,6 +152,21 @@ def check_opening(url):
         page.goto(url)
         button = page.get_by_role("button", name="Start the tour").bounding_box()
         assert button["y"] + button["height"] < 664
+
+
+def check_agents_at_home(folder, session):
+    """Check that three homes have got their own agents after the past, and these have joined a session."""
+    assert (session["phase"], session["homes"]) == ("settled", 10)
+    with closing(Town(folder).records()) as records:
+        at_home = {home.home for home in records.households() if not home.is_hosted}
+        assert len(at_home) == 3
+        assert at_home.isdisjoint(records.plans())
+        assert at_home.isdisjoint(records.day_plans(session["slot_start_s"]))
+    for home in at_home:
+        with closing(Records(f"sqlite:///{folder / FOLDER / home}.db")) as own:
+            assert home in own.day_plans(session["slot_start_s"] - DAY_S), "the hosted agent's joint plan"
+            assert home in own.day_plans(session["slot_start_s"])
+            assert own.plans()[home].from_s >= last_session_s(folder)
 
 
 def last_session_s(folder):
