@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from loadtest.commands import app, worker_command
+from loadtest.commands import app
+from loadtest.commands.runs import worker_command
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.process import Load, Master
 from loadtest.report.records import Kind, read_report
