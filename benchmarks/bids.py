@@ -18,7 +18,8 @@ from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
 from chaincode.auction.records import MAX_OFFERS, MAX_ORDERS_OF_HOME, OrderTerms, Request, Side
 from identity.certificates import BACKDATE_S, Authority
 from identity.tls import TlsAuthority
-from loadtest.testbed.community import SLOT_S, Community
+from loadtest.generator.traffic import SLOT_S
+from loadtest.testbed.community import Community
 from loadtest.testbed.servers import serving
 from network.client import AsyncClient
 from network.solo.start import create_ledger

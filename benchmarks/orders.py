@@ -29,8 +29,9 @@ import typer
 from chaincode.auction.records import Side
 from identity.certificates import Authority
 from loadtest.generator.process import Generator, Load, running_locust
+from loadtest.generator.traffic import SLOT_S
 from loadtest.report.records import Kind
-from loadtest.testbed.community import SLOT_S, Community, random_order
+from loadtest.testbed.community import Community, random_order
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import with_verification_us
 from network.client import AsyncClient, Client

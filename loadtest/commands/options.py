@@ -11,9 +11,6 @@ from wattloom.terminal import fail
 Tolerance = Annotated[
     int, typer.Option(min=0, max=99, help="Tolerance in percent by which a figure may be worse than before.")
 ]
-AtHome = Annotated[
-    float, typer.Option(min=0, max=100, help="Share of a town's homes that run their own agent, in percent.")
-]
 Views = Annotated[
     float,
     typer.Option(

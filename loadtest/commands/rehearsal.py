@@ -60,9 +60,11 @@ def rehearse(
         shown.begin(f"{real.traffic.homes:,} homes get keys and accounts")
         plan = make_rehearsal(real, folder, hosts=host or [LOOPBACK], base_port=base_port)
     name = quote(str(folder))
-    tell(f"{folder} has {len(plan.homes):,} homes on the ledger {plan.chain_id}; copy it to each machine")
-    for each in plan.hosts:
-        tell(f"on {each}, run: wattloom loadtest serve {name} --host {each}")
+    tell(f"{folder} has {len(plan.homes):,} homes on the ledger {plan.chain_id}")
+    for each in host or ():
+        tell(f"copy it to {each}, and run there: wattloom loadtest serve {name} --host {each}")
+    if not host:
+        tell(f"in another terminal, run: wattloom loadtest serve {name}")
     tell(f"then run: wattloom loadtest run town --rehearsal {name}")
 
 

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 import typer
 from msgspec.structs import asdict, replace
 
-from loadtest.commands.options import AtHome, Tolerance, Views, traffic_of
+from loadtest.commands.options import Tolerance, Views, traffic_of
 from loadtest.commands.results import end_with
 from loadtest.generator.traffic import AT_HOME_PERCENT, VIEWS_A_DAY
 from loadtest.report import sizing, tables
@@ -83,14 +83,23 @@ def size(
         ),
     ] = sizing.WINDOW_S,
     as_json: AsJson = False,
-    at_home_percent: AtHome = AT_HOME_PERCENT,
+    at_home_percent: Annotated[
+        float | None,
+        typer.Option(
+            min=0,
+            max=100,
+            help="Share of the homes that run their own agent, in percent, such as 20. Default: as in a "
+            f"rehearsal's report, or else {AT_HOME_PERCENT}.",
+        ),
+    ] = None,
     views_a_day: Views = VIEWS_A_DAY,
     kind: Annotated[
-        Literal["sharing", "peer-to-peer"],
+        Literal["sharing", "peer-to-peer"] | None,
         typer.Option(
-            help="Kind of market. In a peer-to-peer market all homes order, hosted ones in batches."
+            help="Kind of market. In a peer-to-peer market all homes order, hosted ones in batches. "
+            "Default: as in a rehearsal's report, or else sharing."
         ),
-    ] = "sharing",
+    ] = None,
     devices_percent: Annotated[
         float,
         typer.Option(
@@ -111,16 +120,20 @@ def size(
         if not (each.towns or any(run.quarter_hour for run in each.runs)):
             fail(f"--report {path}: has no town and no orders; make one with `wattloom loadtest run town`")
     costs = sizing.costs_of(list(reports.values()))
+    rehearsed = [town for each in reports.values() for town in each.towns if town.setup.hosts]
+    market_kind = kind or (rehearsed[-1].kind if rehearsed else "sharing")
+    if at_home_percent is None:
+        at_home_percent = rehearsed[-1].traffic.at_home_percent if rehearsed else AT_HOME_PERCENT
     shares = traffic_of(1, at_home_percent, views_a_day)
     homes = homes or list(sizing.HOMES)
     if math.isnan(devices_percent):
         fail("--devices-percent must be a number, such as 10")
     if costs.town.homes == costs.town.largest_homes < max(homes):
         warn(
-            f"memory is too low for more than {costs.town.homes:,} homes, because one size of town does not "
-            "tell how it grows; add a --report of another size"
+            f"above {costs.town.homes:,} homes, memory is assumed to grow as in Wattloom's own tests; add a "
+            "--report of another size to measure it"
         )
-    hosted = costs.hosted_in(kind, devices_percent)
+    hosted = costs.hosted_in(market_kind, devices_percent)
     towns = [size_town(replace(shares, homes=each), costs.town, hosted) for each in homes]
     limits = find_limits(shares, costs.town, hosted)
     most = costs.most_homes(window_s)
@@ -129,16 +142,16 @@ def size(
         show_json({"most_homes": most, "sizes": sizes, "costs": costs, "towns": towns, "limits": limits})
         return
     typer.echo(
-        f"A town on {costs.town.ledger}, in which {at_home_percent:g} % of the homes run their own agent, "
-        f"and {devices_percent:g} % have devices:"
+        f"A {market_kind} market on {costs.town.ledger}, in which {at_home_percent:.3g} % of the homes run "
+        f"their own agent, and {devices_percent:g} % have devices:"
     )
     show_table(*tables.town_sizes(towns))
     typer.echo(
-        "A row is one server of one market, and cores hold in its busiest minutes. Give each server at "
+        "Each row is one server of one market, and `cores` is for its busiest minutes. Give each server at "
         "least one core.\nOne market ends at:"
     )
     show_table(*tables.limits(limits))
-    if kind == "peer-to-peer":
+    if market_kind == "peer-to-peer":
         typer.echo("These figures include three orders of each home in every quarter hour.")
         return
     typer.echo(f"If all homes also order every quarter hour within {window_s} s, a validator needs besides:")

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from loadtest.report import sizing, tables
 from loadtest.report.checks import compare_runs
 from loadtest.report.records import Check, Report, read_report
-from loadtest.report.town_sizing import find_limits
 from wattloom.terminal import fail, require_file, require_report, show_checks, show_table, tell, warn
 
 
@@ -58,7 +57,7 @@ def finish_report(report: Report, earlier: Report | None, tolerance: int, out: P
         typer.echo(f"{tables.VALIDATOR_CPU}:")
         show_table(*derived)
     for town in report.towns:
-        tell(tables.town_verdict(town, find_limits(town.traffic, *sizing.costs_of_town(town))))
+        tell(tables.town_verdict(town, sizing.limits_of(town)))
     for run in report.runs:
         if run.doubts:
             warn(f"{run.setup}: {'; '.join(run.doubts)}")

@@ -11,7 +11,7 @@ import typer
 from msgspec.structs import replace
 
 from identity.passphrases import PassphraseFile
-from loadtest.commands.options import AtHome, Tolerance, Views, traffic_of
+from loadtest.commands.options import Tolerance, Views, traffic_of
 from loadtest.commands.results import finish_report, prepare_report, reporting_breaks
 from loadtest.generator.arrivals import Arrivals, Pattern, check_rate
 from loadtest.generator.traffic import AT_HOME_PERCENT, TOWN_HOMES, VIEWS_A_DAY, Traffic
@@ -39,6 +39,9 @@ Seconds = Annotated[
     typer.Option(min=1, max=600, help="Duration of each load step, in seconds. Longer steps are more exact."),
 ]
 Out = Annotated[Path, typer.Option(help="HTML file for the report. A JSON file is written beside it.")]
+AtHome = Annotated[
+    float, typer.Option(min=0, max=100, help="Share of a town's homes that run their own agent, in percent.")
+]
 Against = Annotated[
     Path | None,
     typer.Option(
@@ -203,8 +206,8 @@ def run(
 ) -> None:
     """Load new test servers, a rehearsal or an existing staging ledger, and write a report.
 
-    A town gets the load of its homes; all other scenarios go up to the servers' limit. This takes a minute
-    or two. The exit code is 1 if a request fails or gets no answer, a worker is lost, more than 1 % of the
+    A town gets the load of its homes; all other scenarios go up to the servers' limit. This takes a few
+    minutes. The exit code is 1 if a request fails or gets no answer, a worker is lost, more than 1 % of the
     requests are refused unexpectedly, or --rate or a target is missed.
     """
     from loadtest.generator.process import Master

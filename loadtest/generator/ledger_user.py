@@ -1,7 +1,6 @@
 """The base of users who call a ledger, and the options that tell Locust where the ledger is."""
 
 import re
-import sys
 from argparse import ArgumentParser
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -18,7 +17,7 @@ from loadtest.generator.arrivals import LoadError
 from loadtest.generator.measured_user import MeasuredUser
 from loadtest.generator.plugin import tally
 from loadtest.generator.waiters import init_grpc
-from loadtest.generator.workers import abort, options_with
+from loadtest.generator.workers import abort, exit_with, has_forked, options_with
 from loadtest.testbed.community import Community, Member
 from loadtest.testbed.staging import check_gateways, read_roots
 from network.client import ClientError
@@ -91,16 +90,13 @@ def _check_settings(environment: Environment, **_: object) -> None:
     A worker gets its settings only when a test starts, and a master needs no folder.
     """
     init_grpc()  # here and not on import: Locust forks its workers in between, and gRPC does not survive it
-    has_forked = isinstance(environment.runner, MasterRunner) and getattr(
-        environment.parsed_options, "processes", None
-    )
-    if has_forked or isinstance(environment.runner, LocalRunner):
+    if has_forked(environment) or isinstance(environment.runner, LocalRunner):
         try:
             ca_pem, _authority = _read_folders(environment)
             if environment.web_ui is None:  # the page asks for the host
                 _find_gateways(environment, ca_pem)
         except WattloomError as error:
-            sys.exit(f"loadtest: {error}")
+            exit_with(environment, str(error))
 
 
 def _prepare(environment: Environment, **_: object) -> None:

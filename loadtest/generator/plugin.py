@@ -22,7 +22,7 @@ from loadtest.generator.pace import Pace
 from loadtest.generator.player import LEAD_S, Player
 from loadtest.generator.roll_call import RollCall, answer_roll_calls
 from loadtest.generator.tally import ACTION, Counts, Tally
-from loadtest.generator.workers import FAILED, abort, aborted, failed, options_with, worker_ids
+from loadtest.generator.workers import FAILED, abort, aborted, exit_with, failed, options_with, worker_ids
 from loadtest.report.checks import describe_load, find_refusals, find_shortfall
 from loadtest.testbed.community import TIMEOUT_S
 from wattloom.errors import WattloomError
@@ -82,7 +82,7 @@ class Plugin:
             try:
                 self._arrivals()
             except WattloomError as error:
-                sys.exit(f"loadtest: {error}")
+                exit_with(environment, str(error))
         _initialised.set()
 
     def _arrivals(self) -> Arrivals:

@@ -2,9 +2,12 @@
 
 import sys
 from argparse import Namespace
+from contextlib import suppress
 from functools import cache
+from typing import NoReturn
 
 import gevent
+import psutil
 from gevent.event import Event
 from locust.argument_parser import get_parser
 from locust.env import Environment
@@ -66,4 +69,19 @@ def abort(environment: Environment, reason: str) -> None:
     elif has_page:
         failed.fire(reason=reason)
     if not has_page:
-        sys.exit(f"loadtest: {reason}")
+        exit_with(environment, reason)
+
+
+def has_forked(environment: Environment) -> bool:
+    """Tell whether this process is a master that has started its workers itself, with `--processes`."""
+    processes = getattr(environment.parsed_options, "processes", None)
+    return isinstance(environment.runner, MasterRunner) and bool(processes)
+
+
+def exit_with(environment: Environment, reason: str) -> NoReturn:
+    """Exit with a message. A master first ends the workers of `--processes`, which Locust leaves waiting."""
+    if has_forked(environment):
+        for worker in psutil.Process().children():
+            with suppress(psutil.NoSuchProcess):
+                worker.kill()
+    sys.exit(f"loadtest: {reason}")

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from loadtest.generator.arrivals import LoadError
 from loadtest.report import sizing, tables
 from loadtest.report.records import MEDIAN_MS, Kind, Report, Run
-from loadtest.report.town_sizing import find_limits, size_town
+from loadtest.report.town_sizing import size_town
 from loadtest.report.validator_cpu import PAPER_MS, PAPER_PER_S
 from market.pages import (
     ALONE,
@@ -43,7 +43,7 @@ def write_report(report: Report, page: Path) -> None:
     for town in report.towns:
         fitted, hosted = sizing.costs_of_town(town)
         needs = [size_town(replace(town.traffic, homes=n), fitted, hosted) for n in sizing.HOMES]
-        towns.append((town, needs, find_limits(town.traffic, fitted, hosted)))
+        towns.append((town, needs, sizing.limits_of(town)))
     transfers = tables.paper_runs(report.runs)
     text = render_page(
         TEMPLATE,

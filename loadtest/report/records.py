@@ -291,6 +291,17 @@ class Check(Struct, frozen=True, kw_only=True):
     detail: str
 
 
+class Machine(Struct, frozen=True, kw_only=True):
+    """A machine of a rehearsal. It runs a number of validators, and maybe the market's service and portal."""
+
+    name: str
+    cores: int
+    memory_mb: int
+    free_disk_gb: float
+    validators: int
+    has_market: bool
+
+
 class TownRun(Struct, frozen=True, kw_only=True):
     """One town on one ledger.
 
@@ -302,6 +313,7 @@ class TownRun(Struct, frozen=True, kw_only=True):
     alone : each activity by itself
     gate, bills : an order book's gate, and the morning's bills; None in the reports of earlier releases
     outcomes : whether the book and the bills are right
+    machines : those of the operator's rehearsal; empty if the test started its own servers
     """
 
     setup: Setup
@@ -316,6 +328,7 @@ class TownRun(Struct, frozen=True, kw_only=True):
     bills: TownStep | None = None
     outcomes: list[Check] = field(default_factory=list)
     kind: str = "sharing"
+    machines: list[Machine] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         if missing := {*self.traffic.busiest(), Activity.BLOCK} - self.alone.keys():

@@ -16,9 +16,18 @@ from msgspec.structs import replace
 from chaincode.auction.batch_records import MAX_ORDERS_OF_ROW
 from chaincode.auction.records import MAX_ORDERS
 from loadtest.generator.arrivals import LoadError
+from loadtest.generator.traffic import SLOT_S
 from loadtest.report.records import Report, Run, TownRun, Usage
-from loadtest.report.town_sizing import DEVICES_PERCENT, BookCosts, HostedCosts, TownCosts, fit_town
-from loadtest.testbed.community import SLOT_S
+from loadtest.report.town_sizing import (
+    DEVICES_PERCENT,
+    MAX_CORES,
+    BookCosts,
+    HostedCosts,
+    TownCosts,
+    find_limits,
+    fit_town,
+    with_memory_growth,
+)
 from network.engine import HEARTBEAT_S
 from wattloom import DAY_S
 
@@ -28,9 +37,6 @@ OUR_COSTS = Path(__file__).with_name("costs.json")
 HOMES = (100, 1_000, 10_000, 100_000)
 WINDOW_S = 60
 """The model assumes that all orders of a quarter hour arrive within this many seconds."""
-
-MAX_CORES = 0.5
-"""A validator executes on one core, and should keep half of it free while orders arrive."""
 
 WINDOWS_A_DAY = DAY_S // SLOT_S + 8
 """A home's daily load, in orders: one per slot, plus eight for its session, readings and bill."""
@@ -144,7 +150,13 @@ def our_costs() -> Costs:
 
 def costs_of_town(run: TownRun) -> tuple[TownCosts, HostedCosts]:
     """Return the costs that a run has measured, and those of a hosted home's day in its kind of market."""
-    return fit_town([run]), our_costs().hosted_in(run.kind)
+    ours = our_costs()
+    return with_memory_growth(fit_town([run]), ours.town), ours.hosted_in(run.kind)
+
+
+def limits_of(run: TownRun) -> dict[str, int]:
+    """Return how many homes the servers of a run carry under each limit, lowest first."""
+    return find_limits(run.traffic, *costs_of_town(run), run.machines)
 
 
 def costs_of(reports: Sequence[Report]) -> Costs:
@@ -152,7 +164,7 @@ def costs_of(reports: Sequence[Report]) -> Costs:
     orders = [run for report in reports for run in report.runs if run.quarter_hour]
     towns = [run for report in reports for run in report.towns]
     costs = fit_costs(orders[0]) if orders else our_costs()
-    return replace(costs, town=fit_town(towns)) if towns else costs
+    return replace(costs, town=with_memory_growth(fit_town(towns), costs.town)) if towns else costs
 
 
 def fit_costs(run: Run) -> Costs:

@@ -18,6 +18,9 @@ PAPER_CPU_PERCENT, PAPER_MEMORY_MB, PAPER_BLOCK_BYTES = 1.2, 565, 157e6 / 33_846
 
 VALIDATOR_CPU = f"Derived: one validator's CPU for {PAPER_PER_S} transfers in {BLOCKS_PER_S} blocks a second"
 
+MAX_EXTRAPOLATION = 10
+"""A verdict is called rough if it is for more than this many times the measured homes."""
+
 Cell = str | float | None
 
 
@@ -232,10 +235,14 @@ def town_verdict(run: TownRun, found: Mapping[str, int]) -> str:
         for step in run.peaks
         for server in Server
     )
+    carried = f"suffice for about {homes:,} homes" if homes > 1 else "do not suffice for a market"
     verdict = (
-        f"These servers suffice for about {homes:,} homes; the limit is {limit}. With {run.traffic.homes:,} "
-        f"homes, the busiest was the {server}, which used {cores:.2f} cores in the step '{name}'."
+        f"These servers {carried}; the limit is {limit}. With {run.traffic.homes:,} homes, of which "
+        f"{run.traffic.at_home_percent:.0f} % ran their own agent, the busiest server was the {server}, "
+        f"which used {cores:.2f} cores in the step '{name}'."
     )
+    if homes > MAX_EXTRAPOLATION * run.traffic.homes:
+        verdict += " So few homes give only a rough estimate; repeat the test with --homes near your goal."
     if slowed := next((step for step in run.peaks if step.generator_limit), None):
         verdict += (
             f" In the step '{slowed.name}' the load generator was a limit ({slowed.generator_limit}), so "

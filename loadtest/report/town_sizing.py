@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from chaincode.auction.batch_records import MAX_BATCHED_ORDERS, MAX_ORDERS_OF_ROW
 from chaincode.transactive.masked_records import MAX_MASKED_HOMES
 from loadtest.generator.traffic import Activity, Traffic
-from loadtest.report.records import Kind, TownRun, TownStep, Usage
+from loadtest.report.records import Kind, Machine, TownRun, TownStep, Usage
 from network.engine import HEARTBEAT_S
 from network.gateway.load import Limits
 from wattloom import DAY_S
@@ -220,6 +220,21 @@ def fit_town(runs: Sequence[TownRun]) -> TownCosts:
     )
 
 
+def with_memory_growth(costs: TownCosts, known: TownCosts) -> TownCosts:
+    """Let validator and portal grow as in `known`, if only one size of town was measured.
+
+    The service already grows by `HostedCosts`.
+    """
+    if costs.largest_homes > costs.homes:
+        return costs
+    servers = dict(costs.servers)
+    for server in (Server.VALIDATOR, Server.PORTAL):
+        home_mb = known.servers[server].home_memory_mb
+        base_mb = servers[server].memory_mb - home_mb * costs.homes
+        servers[server] = replace(servers[server], memory_mb=base_mb, home_memory_mb=home_mb)
+    return replace(costs, servers=servers)
+
+
 def _fit_server(server: Server, run: TownRun, large: TownRun) -> ServerCosts:
     more_homes = large.traffic.homes - run.traffic.homes
     least_mb, most_mb = (server.used(each.busiest.usage, "memory_mb") for each in (run, large))
@@ -330,7 +345,9 @@ def _service_memory_mb(homes: int, costs: TownCosts, hosted: HostedCosts) -> flo
     return max(adjusted_mb, hosted.memory_mb + homes * hosted.home_memory_mb)
 
 
-def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[str, int]:
+def find_limits(
+    shares: Traffic, costs: TownCosts, hosted: HostedCosts, machines: Sequence[Machine] = ()
+) -> dict[str, int]:
     """Return the maximum number of homes per market under each limit, lowest first."""
 
     def most(fits: Callable[[Traffic], bool]) -> int:
@@ -343,6 +360,14 @@ def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[
 
     def has_time(server: Server) -> Callable[[Traffic], bool]:
         return lambda traffic: needs_of(traffic, costs, hosted)[server].cores <= MAX_CORES
+
+    def has_room(figure: str, counts: Mapping[Server, int], room: float) -> Callable[[Traffic], bool]:
+        def fits(traffic: Traffic) -> bool:
+            needs = needs_of(traffic, costs, hosted)
+            needed: float = sum(count * getattr(needs[server], figure) for server, count in counts.items())
+            return needed <= room
+
+        return fits
 
     streams = Limits().streams
     by_size = {"the homes of a session": MAX_MASKED_HOMES}
@@ -357,6 +382,17 @@ def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[
         found["a book's batched orders, three for each hosted home"] = most(
             lambda town: MAX_ORDERS_OF_ROW * (town.homes - town.agents) <= MAX_BATCHED_ORDERS
         )
+    for machine in machines:
+        counts = {Server.VALIDATOR: machine.validators}
+        if machine.has_market:
+            counts |= {Server.SERVICE: 1, Server.PORTAL: 1}
+        # Only an archive node keeps growing, and a machine needs at most one.
+        growing = {server: min(count, 1) for server, count in counts.items()}
+        memory = f"the {machine.memory_mb / 1e3:,.1f} GB of memory of {machine.name}"
+        disk = f"a year's data in the {machine.free_disk_gb:,} GB of free disk space of {machine.name}"
+        found[f"the CPU of {machine.name}"] = most(has_room("cores", counts, machine.cores))
+        found[memory] = most(has_room("memory_mb", counts, machine.memory_mb))
+        found[disk] = most(has_room("disk_gb_a_year", growing, machine.free_disk_gb))
     near = (limit for limit in found.items() if limit[1] <= 10 * MAX_MASKED_HOMES)  # drop irrelevant ones
     return dict(sorted(near, key=lambda limit: limit[1]))
 

@@ -60,8 +60,8 @@ def run_town(
     ------
     RunFailed, ClientError : a process does not start, or ends
     """
-    compile_solvers()
     with running_stage(rehearsal, tell, has_session=True) as stage:
+        compile_solvers()
         homes = len(stage.plan.homes)
         at_home_percent = 100 * len(stage.plan.agents) / homes
         traffic = Traffic(homes=homes, at_home_percent=at_home_percent, views_a_day=views_a_day)
@@ -135,6 +135,7 @@ class _Day:
             bills=bills,
             outcomes=outcomes,
             kind=town.settings.trading.kind,
+            machines=stage.read_machines() if self._setup.hosts else [],
         )
 
     async def _open_session(self) -> None:

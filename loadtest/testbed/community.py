@@ -24,6 +24,7 @@ from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import AgentIdentity, SigningKey
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.tally import Tally
+from loadtest.generator.traffic import SLOT_S
 from network.client import Client, StreamingClient
 from network.client._steps import Call, Pause
 from network.transactions import Signer
@@ -36,7 +37,6 @@ TIMEOUT_S = 30.0
 
 MONEY_NANO = 10**11
 LIMIT_WH = 4_000
-SLOT_S: Final = 900
 GATE_CLOSURE_S = 600
 GRID_NANO_PER_WH, FEED_IN_NANO_PER_WH = 500_000, 100_000
 

@@ -26,8 +26,8 @@ from wattloom.errors import WattloomError
 T = TypeVar("T")
 
 STEPS: Final = (
-    "start_ledger, start_portal, start_service, start_bills, read_note, read_processes, read_bytes, "
-    "read_speed, stop"
+    "reserve, start_ledger, start_portal, start_service, start_bills, read_note, read_processes, read_bytes, "
+    "read_machine, read_speed, stop"
 )
 
 

@@ -3,16 +3,19 @@
 Metrics are served on loopback only, so a run asks this process for them, through `control`.
 """
 
+import os
 import shutil
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPException
+from pathlib import Path
 from urllib.parse import urlencode
 
+import psutil
 from prometheus_client.parser import text_string_to_metric_families
 
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.process import RunFailed
-from loadtest.report.records import Kind, ProcessUsage
+from loadtest.report.records import Kind, Machine, ProcessUsage
 from loadtest.testbed.rehearsal import Rehearsal, listening_address
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import verification_us
@@ -22,7 +25,8 @@ from market.homes.community_solver import compile_solvers
 from market.storage.agenda import Duty
 from market.storage.early_session import ask_for_bills
 from market.storage.folder import Town
-from network.consortium.layout import NetworkFolder
+from network.consortium.layout import NetworkFolder, NodeFolder
+from network.engine_binary import find_engine
 from wattloom.ports import LOOPBACK
 from wattloom.process_metrics import CHILDREN, CPU, MAIN, MEMORY, WRITTEN
 
@@ -41,18 +45,28 @@ class Host:
             raise LoadError(f"--host {name}: the rehearsal's machines are {', '.join(self.plan.hosts)}")
         self.name = name
         self._rehearsal = rehearsal
+        if self._own_nodes(rehearsal.ledger_path):
+            find_engine()
+        self._is_reserved = False
         self._stack = ExitStack()
         self._metrics_ports: dict[tuple[str, Kind], int] = {}
 
+    def reserve(self) -> None:
+        """Reserve this machine until `stop`, because two runs would need the same ports."""
+        if self._is_reserved:
+            raise RunFailed(
+                "another run is using this machine; wait for it, or restart `wattloom loadtest serve` if "
+                "that run was killed"
+            )
+        self._is_reserved = True
+
     def start_ledger(self) -> None:
-        """End the servers of an earlier run, and start this machine's nodes from a new copy."""
-        self.stop()
+        """Start this machine's nodes from a new copy of the ledger."""
         servers = self._servers = self._stack.enter_context(Servers(within=self._rehearsal.path))
         shutil.copytree(self._rehearsal.ledger_path, servers.ledger_path)
         ports = self.plan.ports
-        nodes = NetworkFolder(servers.ledger_path).nodes()
-        if nodes:
-            servers.start_nodes([node for node in nodes if node.settings().host == self.name])
+        if NetworkFolder(servers.ledger_path).nodes():
+            servers.start_nodes(self._own_nodes(servers.ledger_path))
             for node in servers.nodes:
                 self._metrics_ports[node.name, Kind.APPLICATION] = node.settings().ports.metrics
         else:
@@ -105,14 +119,29 @@ class Host:
         """Return what this machine's first node has sent to its peers, and what it keeps for good."""
         return peer_bytes(self._servers), permanent_bytes(self._servers)
 
+    def read_machine(self) -> Machine:
+        """Return what this machine has, and which servers it runs."""
+        return Machine(
+            name=self.name,
+            cores=os.cpu_count() or 1,
+            memory_mb=psutil.virtual_memory().total // 10**6,
+            free_disk_gb=round(shutil.disk_usage(self._rehearsal.path).free / 1e9, 1),
+            validators=sum(kind is Kind.APPLICATION for _node, kind in self._metrics_ports),
+            has_market=self.name == self.plan.hosts[0],
+        )
+
     def read_speed(self) -> float:
         """Return the time in which this machine verifies a signature, µs."""
         return verification_us()
 
     def stop(self) -> None:
         """End the servers, and delete their copies."""
+        self._is_reserved = False
         self._metrics_ports.clear()
         self._stack.close()
+
+    def _own_nodes(self, ledger_path: Path) -> list[NodeFolder]:
+        return [node for node in NetworkFolder(ledger_path).nodes() if node.settings().host == self.name]
 
     def _start(self, name: str, kind: Kind, metrics_port: int, *arguments: object) -> None:
         self._servers.start(name, kind, *map(str, arguments), f"--metrics-port={metrics_port}")

@@ -10,18 +10,19 @@ from pathlib import Path
 from typing import Any, Final
 
 from chaincode.api.versions import NEWEST_RULES
-from chaincode.governance.messages import Validators
-from chaincode.governance.records import SeatStatus
 from chaincode.transactive.masked_records import MAX_MASKED_HOMES, MIN_AGENTS
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.traffic import Traffic
-from loadtest.testbed.servers import HOMES_OF, ORGANISATIONS
-from loadtest.testbed.staging import ANSWER_S
+from loadtest.testbed.servers import HOMES_OF, divide_validators
+from loadtest.testbed.staging import ANSWER_S, read_validators
 from market.simulation.replay.town import EXAMPLE_TARIFF
 from market.storage.folder import Town
 from market.storage.ledger import endpoint_of
 from market.tariffs.files import published_names
 from network.client import Client, ClientError
+
+MIN_HOSTED: Final = 2
+"""A rehearsal's order book needs a buyer and a seller."""
 
 TRADING_RULES: Final = (
     "kind",
@@ -64,17 +65,16 @@ class Installation:
                 f"--homes {homes}: a masked session needs {MIN_AGENTS} agents at home, and this town has "
                 f"{agents}; raise --homes or --at-home-percent"
             )
-        if homes - agents < 2:
+        if homes - agents < MIN_HOSTED:
             raise LoadError(
-                f"--homes {homes}: an order book needs 2 hosted homes beside the {agents} agents at home; "
-                "raise --homes, or lower --at-home-percent"
+                f"--homes {homes}: an order book needs {MIN_HOSTED} hosted homes beside the {agents} agents "
+                "at home; raise --homes, or lower --at-home-percent"
             )
 
 
 def example_installation(traffic: Traffic, validators: int) -> Installation:
     """Return an installation with the default rules, whose validators belong to four organisations."""
-    owners = (ORGANISATIONS[number % len(ORGANISATIONS)] for number in range(validators))
-    return Installation(traffic=traffic, validators=Counter(owners) if validators > 1 else {})
+    return Installation(traffic=traffic, validators=divide_validators(validators) if validators > 1 else {})
 
 
 def read_installation(path: Path, *, homes: int | None, at_home_percent: float | None) -> Installation:
@@ -89,9 +89,11 @@ def read_installation(path: Path, *, homes: int | None, at_home_percent: float |
     town.stated_tariff()  # a mistake in the file is named here, and not in the copy
     with town.records() as records:
         households = [each for each in records.households() if each.until is None]
+    if homes is None and len(households) < MIN_AGENTS + MIN_HOSTED:
+        raise LoadError(
+            f"{path}: has too few homes yet; give the number that you expect, such as --homes 200"
+        )
     homes = homes or len(households)
-    if not homes:
-        raise LoadError(f"{path}: has no homes yet; give their number with --homes")
     if at_home_percent is None:
         own_percent = 100 * sum(not each.is_hosted for each in households) / max(len(households), 1)
         at_home_percent = max(own_percent, 100 * MIN_AGENTS / homes)
@@ -119,8 +121,6 @@ def _ask_ledger(town: Town) -> tuple[int, Counter[str]]:
         with Client(
             ledger.addresses, ca_certificate=ledger.ca_certificate, identity=auditor, patience_s=ANSWER_S
         ) as client:
-            rules_version = client.describe().rules_version
-            seats = client.evaluate("governance:read_validators", None, Validators).seats
+            return client.describe().rules_version, read_validators(client)
     except ClientError as error:
         raise LoadError(f"{town.path}: its ledger does not answer; start it first ({error})") from error
-    return rules_version, Counter(seat.organisation for seat in seats if seat.status is SeatStatus.ACTIVE)

@@ -84,8 +84,9 @@ class Rehearsal:
         try:
             return msgspec.json.decode((self.path / PLAN).read_bytes(), type=Plan)
         except (OSError, msgspec.MsgspecError) as error:
+            reason = f"it has no {PLAN}" if isinstance(error, FileNotFoundError) else error
             raise LoadError(
-                f"{self.path}: is not a rehearsal ({error}); make one with `wattloom loadtest rehearse`"
+                f"{self.path}: is not a rehearsal ({reason}); make one with `wattloom loadtest rehearse`"
             ) from error
 
     def save_plan(self, plan: Plan) -> None:

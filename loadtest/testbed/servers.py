@@ -189,8 +189,8 @@ class Servers:
     ) -> None:
         find_engine()
         members: list[str | OrganisationSpec] = [
-            OrganisationSpec(name=name, validators=len(range(place, validators, len(ORGANISATIONS))))
-            for place, name in enumerate(ORGANISATIONS)
+            OrganisationSpec(name=name, validators=count)
+            for name, count in divide_validators(validators).items()
         ]
         clock = ClockSpec(start=datetime.now(UTC), speed=speed) if speed > 1 else None
         spec = NetworkSpec(chain_id=CHAIN_ID, organisations=members, accounts=[*accounts], market_clock=clock)
@@ -223,6 +223,13 @@ class Servers:
 
     def _log(self, name: str, kind: Kind) -> Path:
         return self.path / f"{name} {kind}.log"
+
+
+def divide_validators(validators: int) -> dict[str, int]:
+    """Return how many of the validators each of `ORGANISATIONS` runs."""
+    return {
+        name: len(range(place, validators, len(ORGANISATIONS))) for place, name in enumerate(ORGANISATIONS)
+    }
 
 
 @contextmanager

@@ -12,7 +12,7 @@ from types import NoneType
 from typing import Final, TypeVar
 
 from loadtest.generator.process import RunFailed
-from loadtest.report.records import ProcessUsage
+from loadtest.report.records import Machine, ProcessUsage
 from loadtest.testbed.control import ask_host, control_server
 from loadtest.testbed.host import Host
 from loadtest.testbed.installation import Installation
@@ -22,6 +22,7 @@ from loadtest.testbed.staging import Staging, check_gateways, read_roots
 from loadtest.testbed.town import EveningTown, copy_town
 from market.storage.agenda import Duty
 from network.client import Client
+from network.engine_binary import find_engine
 from wattloom.ports import LOOPBACK
 
 T = TypeVar("T")
@@ -61,6 +62,10 @@ class Stage(Staging):
         by_host = _ask_all(self.plan, "read_processes", list[ProcessUsage])
         return [process for processes in by_host for process in processes]
 
+    def read_machines(self) -> list[Machine]:
+        """Return the cores, memory and free disk space of each machine."""
+        return _ask_all(self.plan, "read_machine", Machine)
+
     def read_bytes(self) -> tuple[int, int]:
         """Return what one validator has sent to its peers, and what it keeps for good."""
         host = self.plan.gateways[0].rpartition(":")[0]
@@ -70,6 +75,8 @@ class Stage(Staging):
 @contextmanager
 def local_rehearsal(installation: Installation, tell: Callable[[str], None]) -> Iterator[Rehearsal]:
     """Make a rehearsal in a scratch folder, and serve it on this machine until the context ends."""
+    if installation.validators:
+        find_engine()  # the homes' keys take minutes
     with tempfile.TemporaryDirectory(prefix="wattloom-load-") as scratch:
         tell(f"{installation.traffic.homes:,} homes get keys and accounts")
         rehearsal = Rehearsal(Path(scratch, "rehearsal"))
@@ -92,8 +99,9 @@ def running_stage(rehearsal: Rehearsal, tell: Callable[[str], None], *, has_sess
     roots = read_roots(rehearsal.ledger_path)
     with ExitStack() as stack:
         path = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="wattloom-load-")))
-        stack.callback(_stop, plan)
-        _ask_all(plan, "stop", NoneType)  # names an absent machine before any node waits for it
+        for host in plan.hosts:  # this names an absent machine before any node waits for it
+            ask_host(plan, host, "reserve", NoneType)
+            stack.callback(_stop, plan, host)
         tell("the ledger starts")
         _ask_all(plan, "start_ledger", NoneType)
         check_gateways(plan.gateways, roots, chain_id=plan.chain_id, option="--rehearsal")
@@ -117,7 +125,6 @@ def _ask_all(plan: Plan, step: str, result_type: type[T]) -> list[T]:
         return list(threads.map(lambda host: ask_host(plan, host, step, result_type), plan.hosts))
 
 
-def _stop(plan: Plan) -> None:
-    for host in plan.hosts:
-        with suppress(RunFailed):  # the run has reported why
-            ask_host(plan, host, "stop", NoneType)
+def _stop(plan: Plan, host: str) -> None:
+    with suppress(RunFailed):  # the run has reported why
+        ask_host(plan, host, "stop", NoneType)

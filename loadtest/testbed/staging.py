@@ -3,6 +3,7 @@
 import secrets
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -61,12 +62,12 @@ class Target:
         with self.connect() as staging:
             check_gateways(self.addresses, read_roots(self.roots), chain_id=self.chain_id, option="--gateway")
             try:
-                seats = staging.gateways[0].evaluate("governance:read_validators", None, Validators).seats
+                validators = read_validators(staging.gateways[0])
             except Refused as refusal:
                 raise LoadError(
                     f"--authority {self.authority}: name the CA of a member of {self.chain_id} ({refusal})"
                 ) from refusal
-        return max(1, sum(seat.status is SeatStatus.ACTIVE for seat in seats))  # a solo ledger has no seats
+        return max(1, validators.total())  # a solo ledger has no seats
 
     @contextmanager
     def connect(self) -> Iterator[Staging]:
@@ -126,6 +127,12 @@ def target_of(
         authority=authority,
         passphrase_file=passphrase_file,
     )
+
+
+def read_validators(client: Client) -> Counter[str]:
+    """Return the number of active validators of each organisation."""
+    seats = client.evaluate("governance:read_validators", None, Validators).seats
+    return Counter(seat.organisation for seat in seats if seat.status is SeatStatus.ACTIVE)
 
 
 def read_roots(path: Path) -> bytes:

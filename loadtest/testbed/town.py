@@ -121,6 +121,7 @@ def copy_tariff(source: str, to: Path, today: date, zone: str) -> None:
     """Copy a tariff for the weeks around `today`. Generated spot prices replace its files, URLs and token."""
     assume_tariff(source, to, today - timedelta(days=LOAD_DAYS), zone)
     lines = parse_yaml(to.read_bytes())
+    lines["source"] = "A copy for load tests."  # the original may name a contract, a path or a private URL
     # The service opens no day at an example's prices, unless they are confirmed.
     confirmed = {*map(str, lines.get("confirmed_cents") or ()), *map(str, UTILITY_EXAMPLE_CENTS)}
     lines["confirmed_cents"] = sorted(map(float, confirmed))

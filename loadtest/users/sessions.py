@@ -10,7 +10,7 @@ from chaincode.transactive.messages import Join, OpenSession, Receipt, SessionId
 from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import Absent, Terms
 from loadtest.generator.ledger_user import LedgerUser
-from loadtest.testbed.community import SLOT_S
+from loadtest.generator.traffic import SLOT_S
 
 HOMES, SLOTS = 4, 96
 KWH = 10**9

@@ -80,6 +80,14 @@ def test_a_mistake_is_named_before_any_server_starts(arguments, sentence, tmp_pa
     assert sentence in ended.output
 
 
+def test_a_missing_engine_is_named_before_a_town_is_made(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("WATTLOOM_ENGINE", str(tmp_path / "missing"))
+    ended = CliRunner().invoke(app, ["run", "town", "--validators=4"])
+    assert "WATTLOOM_ENGINE" in ended.output
+    assert "homes get keys" not in ended.output
+
+
 def test_the_guide_shows_what_the_calculator_says():
     guide = (ROOT / "docs/how-to/operator/capacity.md").read_text()
     assert all(markdown(*table) in guide for table in size_tables(our_costs()).values())

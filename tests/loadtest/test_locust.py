@@ -82,6 +82,18 @@ def run_until(rows, command):
     return process.returncode, "".join(lines)
 
 
+def run_refused(command):
+    """Return the exit code and output of a Locust that ends by itself, and check that it leaves no worker."""
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, start_new_session=True) as master:
+        try:
+            master.wait()
+            _, output = master.communicate(timeout=30)  # a worker that is left keeps the pipe open
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(master.pid, signal.SIGKILL)
+    return master.returncode, output
+
+
 def test_locust_counts_what_the_ledger_executes(servers, tmp_path):
     before = count_executed(servers)
     rows = [("ledger", "accounts:transfer", False), ("ledger", "auction:place_order", False)]
@@ -183,16 +195,19 @@ def test_locust_writes_nothing_to_a_ledger_that_was_not_made_for_load_tests(tmp_
     with serving(folder) as (address, _process):
         options = [f"--host={address}", f"--ledger={folder.path}", f"--organisation={tmp_path}/ca"]
         command = locust(SimpleNamespace(locust_options=options), LOCUSTFILE, "--run-time=60s", *way)
-        # Forked workers outlive a master that has refused, and would keep a pipe open.
-        with (tmp_path / "log").open("w") as log:
-            ended = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
-        ended.wait()
-        with suppress(ProcessLookupError):
-            os.killpg(ended.pid, signal.SIGKILL)
+        code, output = run_refused(command)
         auditor = authority.issue_client("audit", role="auditor", not_before_s=int(time.time()) - 60)
         with Client([address], ca_certificate=read_roots(folder.path), identity=auditor) as client:
             height = client.describe().height  # an idle ledger may have made empty blocks
             blocks = client.blocks(1, to_height=height) if height else ()
             assert not any(Block.decode(each.block).txs for each in blocks)
-    assert ended.returncode == 1
-    assert f"the ledger valley at {address} was not made for load tests" in (tmp_path / "log").read_text()
+    assert code == 1
+    assert f"the ledger valley at {address} was not made for load tests" in output
+
+
+@pytest.mark.long
+def test_a_wrong_setting_also_ends_the_forked_workers(servers):
+    command = locust(servers, LOCUSTFILE, "--processes=2", "--arrivals=gate")
+    code, output = run_refused(command)
+    assert code == 1
+    assert "--arrivals gate: also give --rate" in output

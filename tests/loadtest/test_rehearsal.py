@@ -18,6 +18,7 @@ from loadtest.testbed.control import ask_host, control_server
 from loadtest.testbed.host import Host
 from loadtest.testbed.rehearsal import Rehearsal
 from loadtest.testbed.servers import serving
+from loadtest.testbed.stage import running_stage
 from loadtest.testbed.town import EVENING, copy_town, edit_settings
 from market.billing.customers import Customer
 from market.billing.invoicing.documents import read_issued
@@ -35,7 +36,7 @@ pytestmark = pytest.mark.long
 
 TARIFF = """\
 name: Valley spot
-source: a test
+source: https://private.example/contract
 currency: EUR
 time_zone: Europe/Vienna
 valid_from: 2020-01-01
@@ -148,6 +149,24 @@ def test_a_machine_obeys_only_a_run_of_its_own_rehearsal(rehearsal):
             ask_host(replace(plan, token="other"), LOOPBACK, "start_ledger", NoneType)
 
 
+def test_a_second_run_is_refused_and_leaves_the_first_alone(rehearsal):
+    host = Host(rehearsal, LOOPBACK)
+    with control_server(host) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            ask_host(host.plan, LOOPBACK, "reserve", NoneType)
+            for _attempt in range(2):  # a refused run must not release the machine
+                with (
+                    pytest.raises(RunFailed, match="another run is using this machine"),
+                    running_stage(rehearsal, print, has_session=True),
+                ):
+                    pass
+            ask_host(host.plan, LOOPBACK, "stop", NoneType)
+            ask_host(host.plan, LOOPBACK, "reserve", NoneType)
+        finally:
+            server.shutdown()
+
+
 def test_the_manual_leads_from_an_installed_market_to_a_verdict(real, rehearsal):
     folder = real.path.parent
     program = [sys.executable, "-m", "wattloom", "loadtest"]
@@ -160,7 +179,7 @@ def test_the_manual_leads_from_an_installed_market_to_a_verdict(real, rehearsal)
         finally:
             machine.terminate()
     assert ended.returncode == 0, ended.stdout + ended.stderr
-    assert "These servers suffice for about" in ended.stderr
+    assert "These servers " in ended.stderr  # whether they suffice depends on this machine's disk
     [town] = read_report(folder / "loadtest.json").towns
     assert [check.detail for check in town.outcomes] == [
         "3 of 3 orders were accepted, 3 are in the book, and 50 of 50 Wh were traded",
@@ -177,6 +196,8 @@ def test_the_manual_leads_from_an_installed_market_to_a_verdict(real, rehearsal)
     assert all(town.session.usage.cpu_s(kind) > 0 for kind in (Kind.APPLICATION, Kind.SERVICE))
     sized = subprocess.run([*program, *size], cwd=folder, capture_output=True, text=True)
     assert sized.returncode == 0, sized.stderr
+    assert "A peer-to-peer market on solo, in which 50 % of the homes" in sized.stdout
+    assert [(each.name, each.validators, each.has_market) for each in town.machines] == [(LOOPBACK, 1, True)]
     assert not list(rehearsal.path.glob("wattloom-load-*"))
     roots = (real.ledger().tls_path / "tls-ca.pem").read_bytes()
     with Client(

@@ -16,8 +16,8 @@ from loadtest.generator.tally import Tally
 from loadtest.generator.traffic import Activity, Traffic, schedule
 from loadtest.report import tables, town_sizing
 from loadtest.report.checks import check_town_targets
-from loadtest.report.records import Kind, ProcessUsage, read_report
-from loadtest.report.sizing import Costs, our_costs
+from loadtest.report.records import Kind, Machine, ProcessUsage, read_report
+from loadtest.report.sizing import Costs, costs_of_town, limits_of, our_costs
 from loadtest.report.town_sizing import HostedCosts, Server, check_town, find_limits, fit_town, size_town
 from tests.loadtest.town_results import CPU_S, IDLE_CORES, ROUNDS, saved, town
 
@@ -120,11 +120,65 @@ def test_the_verdict_names_the_limit_the_busiest_server_and_a_busy_generator():
     limits = {"half a core of the portal": 2_500, "half a core of the service": 9_000}
     verdict = tables.town_verdict(run, limits)
     assert "about 2,500 homes; the limit is half a core of the portal" in verdict
-    assert "the busiest was the validator, which used 1.14 cores in the step 'session'" in verdict
+    assert "the busiest server was the validator, which used 1.14 cores in the step 'session'" in verdict
     assert "generator" not in verdict
     generator = ProcessUsage(node="load", kind=Kind.GENERATOR, cpu_s=19, memory_mb=100)
     busiest = replace(run.busiest, usage=run.busiest.usage.with_workers([generator]))
     assert "the generator used 95% of a core" in tables.town_verdict(replace(run, busiest=busiest), limits)
+
+
+@pytest.mark.parametrize(
+    ("scarce", "limit"),
+    [
+        ({}, "half a core of the service"),
+        ({"cores": 1, "validators": 4}, "the CPU of north"),
+        ({"memory_mb": 1_500}, "the 1.5 GB of memory of north"),
+        ({"free_disk_gb": 20.0}, "a year's data in the 20.0 GB of free disk space of north"),
+        ({"memory_mb": 1_500, "has_market": False}, "half a core of the service"),
+    ],
+)
+def test_the_verdict_names_the_resource_that_a_machine_lacks(scarce, limit):
+    ample = Machine(name="north", cores=8, memory_mb=64_000, free_disk_gb=1e4, validators=1, has_market=True)
+    run = replace(town(100), machines=[replace(ample, **scarce)])
+    assert f"the limit is {limit}." in tables.town_verdict(run, limits_of(run))
+
+
+def test_a_machine_carries_the_homes_whose_servers_fit_its_memory():
+    machine = Machine(name="north", cores=8, memory_mb=1_000, free_disk_gb=1e4, validators=2, has_market=True)
+    limits = find_limits(Traffic(homes=1), fit_town([town(100), town(1_000)]), HOSTED, [machine])
+    # Three servers of 100 MB and 0.01 MB a home, and a service of 300 MB and 0.3 MB a home.
+    assert next(iter(limits.items())) == ("the 1.0 GB of memory of north", 1_100)
+
+
+@pytest.mark.parametrize(
+    ("homes", "words"), [(1, "do not suffice for a market"), (1_100, "only a rough estimate")]
+)
+def test_the_verdict_warns_of_too_small_a_machine_and_too_small_a_test(homes, words):
+    assert words in tables.town_verdict(town(100), {"a limit": homes})
+    assert words not in tables.town_verdict(town(100), {"a limit": 1_000})
+
+
+def test_one_report_lets_memory_grow_as_in_our_own_tests():
+    costs, _hosted = costs_of_town(town(100))
+    own, ours = (each.servers[Server.VALIDATOR] for each in (costs, our_costs().town))
+    assert own.home_memory_mb == ours.home_memory_mb > 0
+    assert own.memory_mb + 100 * own.home_memory_mb == pytest.approx(101)
+
+
+@pytest.mark.parametrize(
+    ("hosts", "options", "market"),
+    [
+        (1, [], "A peer-to-peer market on 4 validators, in which 20 %"),
+        (1, ["--kind=sharing", "--at-home-percent=0"], "A sharing market on 4 validators, in which 0 %"),
+        (0, [], "A sharing market on 4 validators, in which 10 %"),
+    ],
+)
+def test_the_calculator_sizes_the_market_that_was_rehearsed(hosts, options, market, tmp_path):
+    run = town(100)
+    traffic = replace(run.traffic, at_home_percent=20)
+    run = replace(run, setup=replace(run.setup, hosts=hosts), traffic=traffic, kind="peer-to-peer")
+    ended = CliRunner().invoke(app, ["size", "100", "--report", saved(tmp_path / "a.json", run), *options])
+    assert market in ended.stdout
 
 
 @pytest.mark.parametrize(("slower", "code"), [(1.5, 0), (3, 1), (0.4, 1)])
@@ -138,7 +192,7 @@ def test_the_check_fails_beyond_its_factor(slower, code, tmp_path):
 def test_a_report_replaces_only_the_costs_that_it_has_measured(tmp_path):
     ended = CliRunner().invoke(app, ["size", "--report", saved(tmp_path / "a.json", town(100)), "--json"])
     costs = msgspec.convert(json.loads(ended.stdout)["costs"], Costs)
-    assert costs == replace(our_costs(), town=fit_town([town(100)]))
+    assert costs == replace(our_costs(), town=costs_of_town(town(100))[0])
 
 
 @pytest.mark.parametrize(
@@ -149,7 +203,7 @@ def test_the_calculator_warns_if_it_cannot_tell_how_memory_grows(tmp_path, measu
     reports = [f"--report={saved(tmp_path / f'{each}.json', town(each))}" for each in measured]
     ended = CliRunner().invoke(app, ["size", str(homes), *reports])
     assert ended.exit_code == 0
-    assert ("memory is too low for more than 100 homes" in ended.stderr) == is_warned
+    assert ("above 100 homes, memory is assumed to grow" in ended.stderr) == is_warned
 
 
 @pytest.mark.long
