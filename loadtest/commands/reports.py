@@ -120,7 +120,8 @@ def size(
         if not (each.towns or any(run.quarter_hour for run in each.runs)):
             fail(f"--report {path}: has no town and no orders; make one with `wattloom loadtest run town`")
     costs = sizing.costs_of(list(reports.values()))
-    rehearsed = [town for each in reports.values() for town in each.towns if town.setup.hosts]
+    measured = [town for each in reports.values() for town in each.towns]
+    rehearsed = [town for town in measured if town.setup.hosts]
     market_kind = kind or (rehearsed[-1].kind if rehearsed else "sharing")
     if at_home_percent is None:
         at_home_percent = rehearsed[-1].traffic.at_home_percent if rehearsed else AT_HOME_PERCENT
@@ -128,7 +129,7 @@ def size(
     homes = homes or list(sizing.HOMES)
     if math.isnan(devices_percent):
         fail("--devices-percent must be a number, such as 10")
-    if costs.town.homes == costs.town.largest_homes < max(homes):
+    if len({town.traffic.homes for town in measured}) == 1 and costs.town.homes < max(homes):
         warn(
             f"above {costs.town.homes:,} homes, memory is assumed to grow as in Wattloom's own tests; add a "
             "--report of another size to measure it"

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.tally import Counts
-from loadtest.generator.traffic import Activity, Traffic
+from loadtest.generator.traffic import AT_PORTAL, Activity, Traffic
 
 Positive = Annotated[float, Meta(gt=0)]
 
@@ -279,8 +279,12 @@ class TownStep(Step, frozen=True, kw_only=True):
 
     @property
     def amounts(self) -> dict[Activity, float]:
-        """The activity counts in `done`, plus the number of blocks; a transaction may take several."""
-        return {**self.done, Activity.BLOCK: self.usage.blocks}
+        """The activities in `done` that were served, and the blocks; a transaction may take several."""
+        amounts: dict[Activity, float] = {**self.done, Activity.BLOCK: self.usage.blocks}
+        if self.counts.due:
+            for activity in amounts.keys() & AT_PORTAL:
+                amounts[activity] *= self.counts.served / self.counts.due
+        return amounts
 
 
 class Check(Struct, frozen=True, kw_only=True):
@@ -338,6 +342,11 @@ class TownRun(Struct, frozen=True, kw_only=True):
     def steps(self) -> list[TownStep]:
         """All steps."""
         return [*self.peaks, self.idle, *self.alone.values()]
+
+    @property
+    def verification_us(self) -> float:
+        """The machine's mean speed. A step's own figure is one sample, which may be off by half."""
+        return round(mean(step.verification_us for step in self.steps), 1)
 
     @property
     def peaks(self) -> list[TownStep]:

@@ -26,7 +26,7 @@ from loadtest.report.town_sizing import (
     TownCosts,
     find_limits,
     fit_town,
-    with_memory_growth,
+    with_known_growth,
 )
 from network.engine import HEARTBEAT_S
 from wattloom import DAY_S
@@ -151,7 +151,7 @@ def our_costs() -> Costs:
 def costs_of_town(run: TownRun) -> tuple[TownCosts, HostedCosts]:
     """Return the costs that a run has measured, and those of a hosted home's day in its kind of market."""
     ours = our_costs()
-    return with_memory_growth(fit_town([run]), ours.town), ours.hosted_in(run.kind)
+    return with_known_growth(fit_town([run]), ours.town), ours.hosted_in(run.kind)
 
 
 def limits_of(run: TownRun) -> dict[str, int]:
@@ -164,7 +164,7 @@ def costs_of(reports: Sequence[Report]) -> Costs:
     orders = [run for report in reports for run in report.runs if run.quarter_hour]
     towns = [run for report in reports for run in report.towns]
     costs = fit_costs(orders[0]) if orders else our_costs()
-    return replace(costs, town=with_memory_growth(fit_town(towns), costs.town)) if towns else costs
+    return replace(costs, town=with_known_growth(fit_town(towns), costs.town)) if towns else costs
 
 
 def fit_costs(run: Run) -> Costs:

@@ -73,6 +73,10 @@ class ServerCosts(Struct, frozen=True, kw_only=True):
     memory_mb: float
     home_memory_mb: float = 0.0
 
+    def memory_of(self, homes: int) -> float:
+        """Return the memory for a number of homes, MB."""
+        return self.memory_mb + homes * self.home_memory_mb
+
     def cpu_of(self, amounts: Amounts, seconds: float = 1.0) -> float:
         """Return the CPU seconds that `amounts` need in `seconds`; for rates, this equals cores."""
         return self.idle_cores * seconds + sum(self.cpu_s.get(each, 0.0) * n for each, n in amounts.items())
@@ -212,7 +216,7 @@ def fit_town(runs: Sequence[TownRun]) -> TownCosts:
         largest_homes=large.traffic.homes,
         rounds=large.rounds,
         blocks=large.session.usage.blocks,
-        verification_us=small.session.verification_us,
+        verification_us=small.verification_us,
         servers={server: _fit_server(server, small, large) for server in Server},
         chain_bytes=fit(lambda usage: usage.chain_bytes),
         disk_bytes=fit(lambda usage: usage.disk_bytes),
@@ -220,19 +224,22 @@ def fit_town(runs: Sequence[TownRun]) -> TownCosts:
     )
 
 
-def with_memory_growth(costs: TownCosts, known: TownCosts) -> TownCosts:
-    """Let validator and portal grow as in `known`, if only one size of town was measured.
-
-    The service already grows by `HostedCosts`.
-    """
+def with_known_growth(costs: TownCosts, known: TownCosts) -> TownCosts:
+    """Take from `known` what small runs cannot tell: a large session's blocks, and how memory grows."""
+    if costs.largest_homes < known.largest_homes:
+        costs = replace(costs, blocks=max(costs.blocks, known.blocks))
     if costs.largest_homes > costs.homes:
         return costs
+    growth_mb = {server: known.servers[server].home_memory_mb for server in (Server.VALIDATOR, Server.PORTAL)}
+    if costs.homes < known.largest_homes:  # the service may not have started its worker processes yet
+        large_mb = known.servers[Server.SERVICE].memory_of(known.largest_homes)
+        missing_mb = max(0.0, large_mb - costs.servers[Server.SERVICE].memory_mb)
+        growth_mb[Server.SERVICE] = missing_mb / (known.largest_homes - costs.homes)
     servers = dict(costs.servers)
-    for server in (Server.VALIDATOR, Server.PORTAL):
-        home_mb = known.servers[server].home_memory_mb
+    for server, home_mb in growth_mb.items():
         base_mb = servers[server].memory_mb - home_mb * costs.homes
         servers[server] = replace(servers[server], memory_mb=base_mb, home_memory_mb=home_mb)
-    return replace(costs, servers=servers)
+    return replace(costs, servers=servers, largest_homes=max(costs.homes, known.largest_homes))
 
 
 def _fit_server(server: Server, run: TownRun, large: TownRun) -> ServerCosts:
@@ -276,7 +283,7 @@ def check_town(run: TownRun, costs: TownCosts) -> list[Deviation]:
         predicted_s = costs.servers[server].cpu_of(amounts, step.usage.seconds)
         return Deviation(
             name=f"{step.name}: {server}'s CPU, s",
-            predicted=predicted_s * step.verification_us / costs.verification_us,
+            predicted=predicted_s * run.verification_us / costs.verification_us,
             measured=server.used(step.usage, "cpu_s"),
         )
 
@@ -313,7 +320,7 @@ def needs_of(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[Se
     found = {}
     for server, own in costs.servers.items():
         hosting_cores = 0.0
-        memory_mb = own.memory_mb + homes * own.home_memory_mb
+        memory_mb = own.memory_of(homes)
         if server is Server.SERVICE:
             hosting_cores = homes * hosted.cpu_s / DAY_S
             memory_mb = _service_memory_mb(homes, costs, hosted)
@@ -338,9 +345,8 @@ def _service_memory_mb(homes: int, costs: TownCosts, hosted: HostedCosts) -> flo
     The workers start at a size between the two measured towns. Their memory is a single step, so the
     difference between those towns must not be extrapolated as a cost of each home.
     """
-    service = costs.servers[Server.SERVICE]
     measured_homes = costs.largest_homes if costs.largest_homes and homes > costs.homes else homes
-    measured_mb = service.memory_mb + measured_homes * service.home_memory_mb
+    measured_mb = costs.servers[Server.SERVICE].memory_of(measured_homes)
     adjusted_mb = measured_mb + (homes - measured_homes) * hosted.home_memory_mb
     return max(adjusted_mb, hosted.memory_mb + homes * hosted.home_memory_mb)
 

@@ -134,6 +134,17 @@ def test_a_rehearsal_refuses_the_address_of_the_real_ledger(real, tmp_path):
     assert not (tmp_path / "new").exists()
 
 
+def test_a_market_without_enough_homes_is_asked_for_their_number(tmp_path):
+    settings = TEMPLATE.substitute(
+        organisation="valley", chain_id="valley", time_zone="UTC", tariff="tariff.yaml", address="127.0.0.1:1"
+    )
+    town = Town.create(tmp_path / "town", settings, now_s=int(time.time()))
+    (town.path / "tariff.yaml").write_text(TARIFF)
+    town.add_homes([Household(home="ann", meter="ann")], now_s=int(time.time()))
+    ended = CliRunner().invoke(app, ["rehearse", str(town.path), str(tmp_path / "new")])
+    assert "has too few homes yet; give the number that you expect" in ended.output
+
+
 def test_a_real_market_does_not_bill_at_a_load_tests_request(real):
     ask_for_bills(real)
     assert not take_bills_request(real)

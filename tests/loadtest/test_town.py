@@ -61,6 +61,19 @@ def test_the_check_tells_a_wrong_model_from_a_slow_machine(machine, cpu):
     assert [each.ratio for each in found] == pytest.approx([cpu] * 5 + [1, 1])
 
 
+def test_one_slow_sample_of_the_machines_speed_hardly_changes_the_check():
+    run = town(1_000)
+    run = replace(run, session=replace(run.session, verification_us=140))
+    assert [each.ratio for each in check_town(run, fit_town([town(100)]))] == pytest.approx([1] * 7, abs=0.06)
+
+
+def test_portal_actions_that_were_dropped_do_not_count_as_work():
+    step = town(1_000).busiest
+    step = replace(step, counts=replace(step.counts, due=10, served=5))
+    assert step.amounts[Activity.REPORT] == step.done[Activity.REPORT] / 2
+    assert step.amounts[Activity.SLOT] == step.done[Activity.SLOT]
+
+
 def test_sizes_are_those_of_a_calculation_by_hand():
     size = size_town(Traffic(homes=1_000), fit_town([town(100)]), HOSTED)
     validator, service, portal = size.servers.values()
@@ -158,11 +171,15 @@ def test_the_verdict_warns_of_too_small_a_machine_and_too_small_a_test(homes, wo
     assert words not in tables.town_verdict(town(100), {"a limit": 1_000})
 
 
-def test_one_report_lets_memory_grow_as_in_our_own_tests():
+def test_one_small_report_lets_memory_and_sessions_grow_as_in_our_own_tests():
     costs, _hosted = costs_of_town(town(100))
     own, ours = (each.servers[Server.VALIDATOR] for each in (costs, our_costs().town))
     assert own.home_memory_mb == ours.home_memory_mb > 0
-    assert own.memory_mb + 100 * own.home_memory_mb == pytest.approx(101)
+    assert own.memory_of(100) == pytest.approx(101)
+    service, our_service = (each.servers[Server.SERVICE] for each in (costs, our_costs().town))
+    assert service.memory_of(100) == pytest.approx(101)
+    assert service.memory_of(1_000) == pytest.approx(our_service.memory_of(1_000))
+    assert costs.blocks == our_costs().town.blocks > town(100).session.usage.blocks
 
 
 @pytest.mark.parametrize(
