@@ -11,7 +11,8 @@ from msgspec import Meta, Struct
 from chaincode.transactive.masked_records import MAX_AGENTS
 from wattloom import DAY_S
 
-REPORT_S, NEWS_S, TICK_S, SLOT_S = 15, 600, 20, 900
+SLOT_S: Final = 900
+REPORT_S, NEWS_S, TICK_S = 15, 600, 20
 """The polling intervals of `wattloom home run`, s. All agents notice a new slot within one tick."""
 
 TOWN_HOMES, AT_HOME_PERCENT, VIEWS_A_DAY = 100, 10, 5
