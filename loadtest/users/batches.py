@@ -1,6 +1,6 @@
 """A utility that sends its hosted homes' orders in batches, as a peer-to-peer market does."""
 
-from gevent.pool import Group
+from gevent.pool import Pool
 from locust import task
 
 from chaincode.auction.batch_records import MAX_ORDERS_OF_ROW, BatchResult
@@ -8,6 +8,9 @@ from loadtest.generator.ledger_user import LedgerUser
 from loadtest.testbed.community import random_batch
 
 HOMES = 100
+
+AT_ONCE = 10
+"""A user registers this many homes at a time. With all at once, calls time out on a busy machine."""
 
 MARKETS = 300
 """The orders of so many markets nearly fill the homes' connections, so the user then takes new homes."""
@@ -19,7 +22,7 @@ class BatchSender(LedgerUser):
     def prepare(self) -> None:
         """Register homes whose agents delegate their orders to the utility."""
         self.member = self.community.utility
-        self.homes = list(Group().imap(lambda _: self.community.add_delegating_home(), range(HOMES)))
+        self.homes = list(Pool(AT_ONCE).imap(lambda _: self.community.add_delegating_home(), range(HOMES)))
         self.first = self.community.open_market()
         self.sent = 0
 

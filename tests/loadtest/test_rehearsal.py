@@ -136,7 +136,11 @@ def test_a_rehearsal_refuses_the_address_of_the_real_ledger(real, tmp_path):
 
 def test_a_market_without_enough_homes_is_asked_for_their_number(tmp_path):
     settings = TEMPLATE.substitute(
-        organisation="valley", chain_id="valley", time_zone="UTC", tariff="tariff.yaml", address="127.0.0.1:1"
+        organisation="valley",
+        chain_id="valley",
+        time_zone="Europe/Vienna",
+        tariff="tariff.yaml",
+        address="127.0.0.1:1",
     )
     town = Town.create(tmp_path / "town", settings, now_s=int(time.time()))
     (town.path / "tariff.yaml").write_text(TARIFF)
