@@ -8,7 +8,6 @@ contract, on an in-memory ledger, and start from the prices of the day before.
 
 import asyncio
 import tempfile
-from contextlib import closing
 from datetime import date
 from pathlib import Path
 from statistics import median
@@ -24,9 +23,7 @@ from market.homes.many_homes import ManyHomes
 from market.households.devices import DeviceState
 from market.households.household import Household
 from market.simulation.replay.in_memory import SharingInMemory
-from market.simulation.replay.own_agents import FOLDER
 from market.simulation.replay.town import Replayed
-from market.storage.records import Records
 from market.units import Array, from_pico
 from tests.chaincode.street_ledger import HOST, Street
 from wattloom import DAY_S
@@ -39,9 +36,7 @@ class DemoStreet(SharingInMemory):
     """The demo's homes with their weather, which keep the problems of each day's session."""
 
     def __init__(self, replayed: Replayed) -> None:
-        super().__init__(
-            replayed, change_homes=lambda homes: [_with_devices(replayed, each) for each in homes]
-        )
+        super().__init__(replayed)
         self.sessions: dict[date, list[Home]] = {}
 
     def _devices_of(self, home: Household) -> SimulatedDevices:
@@ -51,14 +46,6 @@ class DemoStreet(SharingInMemory):
         """Return what homes tell the session of a day, and keep it."""
         self.sessions[day] = super().problems(day, at_s)
         return self.sessions[day]
-
-
-def _with_devices(replayed: Replayed, home: Household) -> Household:
-    """Return a home as its agent knows it; the utility does not know the devices of an agent at home."""
-    if home.is_hosted:
-        return home
-    with closing(Records(f"sqlite:///{replayed.town.path / FOLDER / home.home}.db")) as own:
-        return own.households()[0]
 
 
 def demo_problems(path: Path) -> list[tuple[range, list[Home]]]:
