@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo
 import numpy as np
 import numpy.typing as npt
 
+from wattloom import DAY_S
 from wattloom.messages import Message, TranslatedError, joined
 
 Ints = npt.NDArray[np.int64]
@@ -59,6 +60,21 @@ def day_after(start_s: int, zone: tzinfo) -> int:
 def local_time(at_s: int, zone: tzinfo) -> datetime:
     """Return the local date and time of a Unix time."""
     return datetime.fromtimestamp(at_s, tz=UTC).astimezone(zone)
+
+
+def utc_offsets_s(times_s: Ints, zone: tzinfo) -> Ints:
+    """Return how many seconds the local clock is ahead of UTC at each of some Unix times."""
+
+    def offsets_at(moments_s: Ints) -> Ints:
+        offsets = (local_time(at_s, zone).utcoffset() or timedelta() for at_s in moments_s.tolist())
+        return np.array([each.total_seconds() for each in offsets], dtype=np.int64)
+
+    # No clock changes twice in a day, so single times are converted only on the days of a change.
+    days, day_of = np.unique(times_s // DAY_S, return_inverse=True)
+    offsets_s = offsets_at(days * DAY_S)[day_of]
+    has_change = offsets_s != offsets_at((days + 1) * DAY_S - 1)[day_of]
+    offsets_s[has_change] = offsets_at(times_s[has_change])
+    return offsets_s
 
 
 @dataclass(frozen=True, slots=True)

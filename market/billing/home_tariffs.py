@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from datetime import date
 from functools import lru_cache
+from operator import attrgetter
 
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
@@ -142,5 +143,7 @@ def highest_own_feed_in(
 ) -> int | None:
     """Return the highest own feed-in price of the homes that take part on a day, nano per Wh, if any."""
     choices = {choice_on(each, day) for each in homes if each}
-    prices = (each.feed_in_nano_per_wh for each in choices if not stays_outside(tariff, [each], day))
-    return max((price for price in prices if price is not None), default=None)
+    with_price = (each for each in choices if each.feed_in_cents_per_kwh is not UNSET)
+    highest_first = sorted(with_price, key=attrgetter("feed_in_cents_per_kwh"), reverse=True)
+    prices = (each.feed_in_nano_per_wh for each in highest_first if not stays_outside(tariff, [each], day))
+    return next(prices, None)

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import fields, replace
 from datetime import date
 from functools import lru_cache
+from typing import Final
 
 import numpy as np
 
@@ -17,6 +18,9 @@ from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import SlotPrices, Tariff
 from market.tariffs.times import Calendar
 from wattloom import DAY_S
+
+CACHED_DAYS: Final = 1_024
+"""Days whose prices are cached. A list of customers may have a change on each day of the year."""
 
 
 def narrowest_prices(
@@ -80,13 +84,18 @@ def ends_sharing(tariff: Tariff, day: date, feed_in_nano_per_wh: int) -> bool:
 
     Spot prices count at their fallback value, so that the answer does not change when they arrive.
     """
-    day = date.fromordinal(min(max(day.toordinal(), tariff.first), tariff.end - 1))
-    prices = narrowest_prices(tariff.with_spot(None), quarters_of(day, tariff.zone))
+    prices = _narrowest_of_day(tariff, day)
     supply = prices.utility - prices.neighbours
     useful = supply[supply > prices.feed_in]
     if feed_in_nano_per_wh <= prices.feed_in.min():
         return False
     return bool(2 * (useful <= feed_in_nano_per_wh).sum() >= useful.size)
+
+
+@lru_cache(maxsize=CACHED_DAYS)
+def _narrowest_of_day(tariff: Tariff, day: date) -> SlotPrices:
+    day = date.fromordinal(min(max(day.toordinal(), tariff.first), tariff.end - 1))
+    return narrowest_prices(tariff.with_spot(None), quarters_of(day, tariff.zone))
 
 
 def week_of(tariff: Tariff, day: date) -> Calendar:
@@ -97,7 +106,7 @@ def week_of(tariff: Tariff, day: date) -> Calendar:
     return replace(week, day=np.full_like(week.day, ordinal), month=np.full_like(week.month, week.month[0]))
 
 
-@lru_cache(maxsize=256)
+@lru_cache(maxsize=CACHED_DAYS)
 def week_prices(tariff: Tariff, name: str, day: date) -> SlotPrices:
     """Return one tariff's prices for a whole week, by its lines of one day and the fallback spot price."""
     return tariff.named(name).prices_at(week_of(tariff, day))

@@ -12,7 +12,8 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Meta
 
-from market.local_time import Ints, local_time
+from market.local_time import Ints, utc_offsets_s
+from wattloom import DAY_S
 from wattloom.form import WrongField
 from wattloom.messages import Message, joined
 
@@ -40,6 +41,8 @@ EXAMPLES = {
 }
 QUARTERS = 96
 """Quarter hours in a day; prices change only on the quarter hour."""
+
+EPOCH_DAY = date(1970, 1, 1).toordinal()
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -69,10 +72,16 @@ class Calendar:
 
 @lru_cache(maxsize=8)  # all homes of a community have the same slots
 def _calendar(starts_s: tuple[int, ...], zone: tzinfo) -> Calendar:
-    local = [local_time(start, zone) for start in starts_s]
-    fields = [(at.toordinal(), at.month - 1, at.weekday(), at.hour * 4 + at.minute // 15) for at in local]
-    day, month, weekday, quarter = np.array(fields, dtype=np.int64).reshape(-1, 4).T
-    return Calendar(day, month, weekday, quarter)
+    utc_s = np.array(starts_s, dtype=np.int64)
+    local_s = utc_s + utc_offsets_s(utc_s, zone)
+    day = local_s // DAY_S + EPOCH_DAY
+    months_since_epoch = local_s.astype("datetime64[s]").astype("datetime64[M]").astype(np.int64)
+    return Calendar(
+        day=day,
+        month=months_since_epoch % len(MONTH_NAMES),
+        weekday=(day - 1) % len(DAY_NAMES),  # day 1 was a Monday
+        quarter=local_s % DAY_S * QUARTERS // DAY_S,
+    )
 
 
 class Validity(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

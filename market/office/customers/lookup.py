@@ -147,14 +147,29 @@ def own_feed_in(town: Town, records: Records, tariff: Tariff, day: date) -> int 
 
 def admission_of(town: Town, records: Records, tariff: Tariff, day: date) -> Admission:
     """Decide whose prices count for a day that is to be opened with a stated tariff."""
-    is_peer_to_peer = town.settings.trading.kind == "peer-to-peer"
-    return decide_admission(tariff, choices_of_day(town, records, day), day, is_peer_to_peer=is_peer_to_peer)
+    return StoredChoices(town, records).admission(tariff, day)
 
 
 def choices_of_day(town: Town, records: Records, day: date) -> set[TariffChoices]:
     """Return the different choices of the homes that are customers on a day."""
-    choices = tariff_choices(town, records)
-    return {choices[each.home] for each in records.households_of(choices).values() if each.takes_part(day)}
+    return StoredChoices(town, records).of_day(day)
+
+
+class StoredChoices:
+    """All homes' choices of tariff, which are read once for any number of days."""
+
+    def __init__(self, town: Town, records: Records) -> None:
+        self._choices = tariff_choices(town, records)
+        self._homes = records.households_of(self._choices).values()
+        self._is_peer_to_peer = town.settings.trading.kind == "peer-to-peer"
+
+    def of_day(self, day: date) -> set[TariffChoices]:
+        """Return the different choices of the homes that are customers on a day."""
+        return {self._choices[each.home] for each in self._homes if each.takes_part(day)}
+
+    def admission(self, tariff: Tariff, day: date) -> Admission:
+        """Decide whose prices count for a day that is to be opened with a stated tariff."""
+        return decide_admission(tariff, self.of_day(day), day, is_peer_to_peer=self._is_peer_to_peer)
 
 
 def customer_of(town: Town, records: Records, home: str) -> Customer | None:

@@ -87,8 +87,7 @@ def doubts_of_letter(
     """Yield a warning if a recent invitation letter may have gone to a stranger."""
     if before is None or (before.name, before.address) == (customer.name, customer.address):
         return
-    with records.change_log() as log:
-        recent = [each for each in log.entries(home=home) if each.at_s > time.time() - LETTER_S]
+    recent = [each for each in records.changes_of(home) if each.at_s > time.time() - LETTER_S]
     invitations = (each for each in recent if each.subject is ChangeSubject.INVITATION)
     if any((it.column, it.after) == ("way", "letter") for each in invitations for it in each.fields):
         yield CellProblem(

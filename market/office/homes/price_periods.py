@@ -1,6 +1,7 @@
 """The periods of a home's prices, as the previews of imports, edits and moves show them."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import date, timedelta
 from decimal import Decimal
 from functools import cached_property
@@ -10,7 +11,7 @@ import msgspec
 from market.billing.home_tariffs import why_outside
 from market.households.household import Household
 from market.local_time import Ints
-from market.office.customers.lookup import admission_of
+from market.office.customers.lookup import StoredChoices
 from market.office.invoice_runs.tariff_entry import read_next
 from market.storage.folder import Town
 from market.storage.records import Records
@@ -18,8 +19,8 @@ from market.tariffs.admission import Outside
 from market.tariffs.cautions import nearest_day
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.home_choices import TariffChoice, choices_between
-from market.tariffs.narrowest import spot_parts, week_prices
-from market.tariffs.tariff import Tariff, TariffError
+from market.tariffs.narrowest import narrowest_of, prices_in_market, spot_parts, week_of, week_prices
+from market.tariffs.tariff import SlotPrices, Tariff, TariffError
 from wattloom.form import WrongField
 from wattloom.messages import Message, Text, figure, join_messages
 
@@ -76,6 +77,7 @@ class PriceOutlook:
         self._records = records
         self._today = today
         self._coming = dict[date, Tariff]()
+        self._ledger = dict[date, SlotPrices]()
         self._periods = dict[tuple[TariffChoice, date], PricePeriod]()
 
     @cached_property
@@ -93,15 +95,34 @@ class PriceOutlook:
     def _opened(self) -> Tariff:
         return self._town.with_later_tariffs(self._town.tariff()).with_spot(None)
 
+    @cached_property
+    def _stated(self) -> Tariff:
+        return self._town.stated_tariff().with_spot(None)
+
+    @cached_property
+    def _choices(self) -> StoredChoices:
+        return StoredChoices(self._town, self._records)
+
     def tariff_on(self, day: date) -> Tariff:
         """Return the market's tariff with its admission of a day. May raise `TariffError`."""
         if day <= self.last_opened:
             return self._opened
         if day not in self._coming:
-            stated = self._town.stated_tariff().with_spot(None)
-            admission = admission_of(self._town, self._records, stated, nearest_day(stated, day))
+            stated = self._stated
+            admission = self._choices.admission(stated, nearest_day(stated, day))
             self._coming[day] = stated.with_admissions([admission.undated()])
         return self._coming[day]
+
+    def ledger_prices(self, day: date) -> SlotPrices:
+        """Return the ledger's prices for a whole week, by the terms of a day. May raise `TariffError`."""
+        if day not in self._ledger:
+            tariff = self.tariff_on(day)
+            prices = narrowest_of(list(prices_in_market(tariff, week_of(tariff, day)).values()))
+            admission = tariff.admission_on(nearest_day(tariff, day))
+            if admission and admission.own_feed_in_nano_per_wh is not None:
+                prices = replace(prices, feed_in=prices.feed_in.clip(min=admission.own_feed_in_nano_per_wh))
+            self._ledger[day] = prices
+        return self._ledger[day]
 
     def periods(self, choices: Sequence[TariffChoice], home: Household) -> list[PricePeriod]:
         """Return the periods within a home's days; none if the market's tariff cannot price them."""

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from dataclasses import replace
 from datetime import date
 from typing import Any, NamedTuple
 
@@ -25,9 +24,9 @@ from market.tariffs.home_choices import (
     first_difference,
     history_of,
 )
-from market.tariffs.narrowest import narrowest_of, prices_in_market, week_of, week_prices
+from market.tariffs.narrowest import week_prices
 from market.tariffs.narrowing import find_narrowing
-from market.tariffs.tariff import SlotPrices, Tariff, TariffError
+from market.tariffs.tariff import TariffError
 from wattloom.form import WrongField
 from wattloom.messages import figure
 
@@ -66,8 +65,7 @@ def doubts_of_history(town: Town, records: Records, change: PriceChange) -> Iter
 
 def _day_of_replacement(town: Town, records: Records, home: str, column: str, cell: str) -> date | None:
     """Return the last day on which somebody replaced this text of a home's cell, according to the log."""
-    with records.change_log() as log:
-        entries = [each for each in log.entries(home=home) if each.subject is ChangeSubject.CUSTOMER]
+    entries = [each for each in records.changes_of(home) if each.subject is ChangeSubject.CUSTOMER]
     for entry in entries:
         replaced = {field.column: field.before.casefold() for field in entry.fields}
         is_first_entry = replaced.get("name") == ""
@@ -95,8 +93,7 @@ def doubts_of_prices(outlook: PriceOutlook, changes: Iterable[PriceChange]) -> l
     doubts = list[CellProblem]()
     with suppress(TariffError, WrongField):  # the checks and the rows' own errors report it
         for (choice, day), homes in coming.items():
-            tariff = outlook.tariff_on(day)
-            doubts += _doubts_of_choice(tariff, choice, nearest_day(tariff, day), _some_of(homes))
+            doubts += _doubts_of_choice(outlook, choice, day, _some_of(homes))
         dearer = [homes for key, homes in opened.items() if _costs_utility(outlook, *key)]
         if homes := sorted({home for each in dearer for home in each}):
             doubts.append(
@@ -115,8 +112,10 @@ def _some_of(homes: list[str]) -> dict[str, Any]:
 
 
 def _doubts_of_choice(
-    tariff: Tariff, choice: TariffChoice, day: date, homes: dict[str, Any]
+    outlook: PriceOutlook, choice: TariffChoice, shown_day: date, homes: dict[str, Any]
 ) -> Iterator[CellProblem]:
+    tariff = outlook.tariff_on(shown_day)
+    day = nearest_day(tariff, shown_day)
     reason = why_outside(tariff, [choice], day)
     admission = tariff.admission_on(day)
     is_kept_outside = reason in (Outside.SPOT, Outside.FEED_IN, Outside.CHEAPER)
@@ -137,7 +136,7 @@ def _doubts_of_choice(
     price = choice.feed_in_nano_per_wh
     if price is None:
         return
-    usual = int(_ledger_prices(tariff, day).feed_in.min())
+    usual = int(outlook.ledger_prices(shown_day).feed_in.min())
     values: dict[str, Any] = {"cents": figure(cents_of(price), "f"), "usual": figure(cents_of(usual), "f")}
     if reason is Outside.ENDS_SHARING:
         yield CellProblem(
@@ -164,22 +163,14 @@ def _doubts_of_choice(
         )
 
 
-def _costs_utility(outlook: PriceOutlook, choice: TariffChoice, day: date) -> bool:
+def _costs_utility(outlook: PriceOutlook, choice: TariffChoice, open_day: date) -> bool:
     """Tell whether a home inside would have better prices on an open day than the ledger has."""
-    tariff = outlook.tariff_on(day)
-    day = nearest_day(tariff, day)
+    tariff = outlook.tariff_on(open_day)
+    day = nearest_day(tariff, open_day)
     if why_outside(tariff, [choice], day):
         return False
-    ledger = _ledger_prices(tariff, day)
+    ledger = outlook.ledger_prices(open_day)
     own = week_prices(tariff, choice.name, day)
     feed_in = own.feed_in if choice.feed_in_nano_per_wh is None else choice.feed_in_nano_per_wh
     has_lower_supply = own.utility - own.neighbours < ledger.utility - ledger.neighbours
     return bool((has_lower_supply | (feed_in > ledger.feed_in)).any())
-
-
-def _ledger_prices(tariff: Tariff, day: date) -> SlotPrices:
-    prices = narrowest_of(list(prices_in_market(tariff, week_of(tariff, day)).values()))
-    admission = tariff.admission_on(day)
-    if admission is None or admission.own_feed_in_nano_per_wh is None:
-        return prices
-    return replace(prices, feed_in=prices.feed_in.clip(min=admission.own_feed_in_nano_per_wh))

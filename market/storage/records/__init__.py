@@ -19,7 +19,7 @@ from market.billing.customers import Customer
 from market.households.household import Household
 from market.storage.records.bills import BillRecords
 from market.storage.records.certified_meters import MeterRecords
-from market.storage.records.change_log import ChangeLog
+from market.storage.records.change_log import ChangeLog, LoggedChange, entries_of_home
 from market.storage.records.community_days import CommunityRecords
 from market.storage.records.duty_journal import JournalRecords
 from market.storage.records.held import HeldRecords
@@ -113,6 +113,10 @@ class Records(
         """Open the log of changes for reading; a `transaction` writes to it."""
         with self._database.reading() as connection:
             yield ChangeLog(connection)
+
+    def changes_of(self, home: str) -> list[LoggedChange]:
+        """Return a home's entries in the log of changes, the newest first."""
+        return entries_of_home(self._database, home)
 
     def require_writable(self) -> None:
         """Raise an error if the database is not writable. Call it before work that is logged afterwards."""

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import Connection, Row, Table, delete, func, insert, select, update
+from sqlalchemy import Connection, Row, Table, bindparam, delete, func, insert, select, update
 
 from market.storage.records.log_chain import BEFORE_FIRST, Seal, seal
 from market.storage.records.tables import (
@@ -23,8 +23,15 @@ from market.storage.records.tables import (
     put_rows,
     seen_in_files,
 )
+from wattloom.databases import Database
 
 _encode, _decode = msgspec.json.encode, msgspec.json.decode
+
+_OF_HOME: Final = (
+    select(change_log.c.entry, change_log.c.unapproved_iban)
+    .where(change_log.c.home == bindparam("home"))
+    .order_by(change_log.c.number.desc())
+)
 
 
 class ChangeWay(StrEnum):
@@ -336,6 +343,11 @@ def _without_texts(field: FieldChange) -> FieldChange:
     if field.column in KEPT_COLUMNS:
         return field
     return FieldChange(field.column, field.before and ERASED, field.after and ERASED)
+
+
+def entries_of_home(database: Database, home: str) -> list[LoggedChange]:
+    """Return a home's entries, the newest first, without the cost of a transaction."""
+    return [_entry(row.entry, row.unapproved_iban) for row in database.rows(_OF_HOME, home=home)]
 
 
 def _entry(stored: bytes, unapproved_iban: str) -> LoggedChange:

@@ -1,10 +1,12 @@
 """The customer list gives a home its tariff and its own feed-in price, from a day on."""
 
 from datetime import date
+from unittest.mock import Mock
 
 import pytest
 
 from chaincode.api.versions import NEWEST_RULES
+from market.office.customers import lookup
 from market.office.customers.customer_cells import cells_of
 from market.office.homes.importing import export_homes
 from market.office.invoice_runs.tariff_entry import note_opened
@@ -220,3 +222,12 @@ def test_a_practice_market_refuses_a_lost_decimal_mark_when_it_is_entered(town, 
     (town.path / "tariff.yaml").write_text(TARIFFS.replace("8.03", "803"))
     with pytest.raises(PricesUnconfirmed, match="803"):
         require_own_prices(town, town.stated_tariff(), FIRST)
+
+
+def test_a_list_with_many_days_reads_the_stored_choices_once(take, monkeypatch):
+    take(f"{HEADING}ann;Ann;;9;;\nbob;Bob;;9;;2024-09-10\n", apply=True)
+    spy = Mock(wraps=lookup.tariff_choices)
+    monkeypatch.setattr(lookup, "tariff_choices", spy)
+    result = take(f"{HEADING}ann;Ann;;9,5;;2024-09-01\nbob;Bob;;10;;2024-10-01\n")
+    assert [len(each.prices) for each in result.changed] == [2, 3]
+    assert spy.call_count == 1
