@@ -16,7 +16,7 @@ from tests.market.portal.conftest import PASSWORD
 def phone(monkeypatch):
     """An authenticator app: it knows the key that the portal shows, and tells codes."""
     key = totp.new_key()
-    monkeypatch.setattr(account_page.codes, "new_key", lambda: key)
+    monkeypatch.setattr(account_page.totp, "new_key", lambda: key)
     secret = b32decode(re.search("secret=([A-Z2-7]+)", totp.link(key, "ann")).group(1))
     return lambda steps=0: TOTP(secret, 6, SHA1(), 30).generate(time.time() + 30 * steps).decode()
 
