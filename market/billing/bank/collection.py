@@ -1,7 +1,9 @@
 """The monthly collection: record bank payments and payouts on the ledger, each exactly once."""
 
 import asyncio
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from operator import attrgetter
+from typing import TypeVar
 
 from chaincode.accounts import keys
 from chaincode.accounts.errors import InsufficientFunds
@@ -22,6 +24,8 @@ from chaincode.api.records import PartyId, PositiveAmountNano, decode
 from market.billing.invoicing.issued import IssuedInvoice
 from market.endpoint import LedgerClient
 from network.client import AsyncClient, Refused, whole
+
+T = TypeVar("T")
 
 PAGE_PAYMENTS = PAGE_ACCOUNTS = 1_000
 AT_ONCE = 8
@@ -68,9 +72,11 @@ async def take_out(
     """
     invoices = list(invoices)
     paid = set[int]()
-    for some in _in_batches([each for each in invoices if each.payment.ledger_nano < 0]):
+    to_pay = [each for each in invoices if each.payment.ledger_nano < 0]
+    for some in in_batches(to_pay, attrgetter("party_id"), PAYOUTS_AT_ONCE):
         payouts = (_take_out_one(client, each, may_use_credit=each.number in from_credit) for each in some)
-        outcomes = await asyncio.gather(*payouts, return_exceptions=True)  # none may outlive the caller's lock
+        # All are awaited before an error is raised, so that none outlives the caller's lock.
+        outcomes = await asyncio.gather(*payouts, return_exceptions=True)
         for invoice, outcome in zip(some, outcomes, strict=True):
             if isinstance(outcome, BaseException):
                 raise outcome
@@ -79,14 +85,17 @@ async def take_out(
     return [each for each in invoices if each.payment.ledger_nano >= 0 or each.number in paid]
 
 
-def _in_batches(payouts: Sequence[IssuedInvoice]) -> Iterator[list[IssuedInvoice]]:
-    """Yield payouts that can share a block. Those of one home stay in order, as it may lack money for all."""
-    batch = dict[str, IssuedInvoice]()
-    for invoice in payouts:
-        if invoice.party_id in batch or len(batch) == PAYOUTS_AT_ONCE:
+def in_batches(items: Iterable[T], party_of: Callable[[T], str], size: int) -> Iterator[list[T]]:
+    """Yield postings that can be sent together.
+
+    Those of one account stay in order, in separate batches, because each may depend on the balance.
+    """
+    batch = dict[str, T]()
+    for item in items:
+        if party_of(item) in batch or len(batch) == size:
             yield list(batch.values())
             batch = {}
-        batch[invoice.party_id] = invoice
+        batch[party_of(item)] = item
     yield list(batch.values())
 
 

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 from functools import cache
+from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
@@ -25,7 +26,7 @@ from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import split_party
 from identity import files
 from market.billing.bank import partner_payments
-from market.billing.bank.collection import find_payments
+from market.billing.bank.collection import find_payments, in_batches
 from market.billing.bank.items import Claim, Receivables, State, read_head
 from market.billing.bank.journal import JournalStep, Received, append
 from market.billing.bank.reserves import reserve_for_books
@@ -183,8 +184,8 @@ async def count(books: Receivables, client: LedgerClient, parties: MarketParties
     if not due:
         return waiting
     try:
-        for start in range(0, len(due), AT_ONCE):
-            some = (_count(client, each) for each in due[start : start + AT_ONCE])
+        for batch in in_batches(due, attrgetter("party_id"), AT_ONCE):
+            some = (_count(client, each) for each in batch)
             for outcome in await asyncio.gather(*some, return_exceptions=True):
                 if isinstance(outcome, BaseException):
                     raise outcome

@@ -1,5 +1,6 @@
 """The ledger counts each payment once: beside `bill received`, across crashes, and after a restore."""
 
+import asyncio
 import json
 import shutil
 
@@ -17,7 +18,7 @@ from market.tariffs.invoice_lines import NANO_PER_CENT
 from network.client import ClientError
 from tests.market.billing.bank.claims import claim_of
 from tests.market.billing.bank.office import ACCOUNTS, TODAY, Office, collected, empty, issue, returned
-from tests.market.billing.bank.statements import transfer
+from tests.market.billing.bank.statements import detail, entry, transfer
 from tests.market.billing.refusing import Refusing
 
 
@@ -38,6 +39,17 @@ class Failing:
         if self._left <= 0:
             raise self._error
         return receipt
+
+
+class WaitingForBlocks:
+    """A client whose transactions take effect later than its queries, as on a real ledger."""
+
+    def __init__(self, client):
+        self.evaluate, self._client = client.evaluate, client
+
+    async def submit(self, *call):
+        await asyncio.sleep(0)
+        return await self._client.submit(*call)
 
 
 async def test_invoices_that_bill_received_has_settled_or_that_were_paid_out_are_no_arrears(office):
@@ -114,6 +126,17 @@ async def test_a_return_waits_for_what_an_exhausted_credit_lacks(office):
         ("returned", 2_600, -2_000),
         [],
     )
+
+
+async def test_a_payment_makes_room_for_a_return_in_the_same_statement(office, sample):
+    await office.book(collected())
+    office.bill("ann", 9_500)
+    issue(office.folder, sample, 6, "ann", 9_500, 9_500)
+    await write_bank_files(office.folder, office.client)
+    paid = entry(9_500, detail(9_500, ref="invoice-6"))
+    outcome = await office.book(returned(), paid, client=WaitingForBlocks(office.client))
+    assert outcome.waiting == []
+    assert office.standing(1) == ("returned", 2_600, -2_000)
 
 
 @pytest.mark.parametrize("kept", [0, 1, 2])
