@@ -1,5 +1,7 @@
 """Invoices go out, and money moves through the bank."""
 
+import re
+
 from tests.lives.actions import action, all_homes, is_running
 from tests.lives.model.bank import Payment
 from tests.lives.model.prices import VAT
@@ -101,9 +103,19 @@ def book_statement(life):
     name = f"statement-{len(life.statements)}"
     xml = camt.document(*entries, name=name, iban=UTILITY_IBAN, opening=opening, day=life.today - DAY)
     life.statements.append(life.save(f"{name}.xml", xml.decode()))
-    life.clerk.write("statement", life.statements[-1], "--write")
+    _book(life, life.statements[-1])
     for each in payments:
         each.is_booked = True
+
+
+def _book(life, file):
+    """Book a statement. The ledger may leave a return for later only if the home has no credit left."""
+    printed = life.clerk.write("statement", file, "--write", exit_codes=(0, 1))
+    if printed is None or not printed.exit_code:
+        return
+    homes = re.findall(r"(\w+): [\d.,]+ is not taken back on the ledger yet", printed.stderr)
+    free_nano = [life.market.service.account(home).free_nano for home in homes]
+    require(homes and not any(free_nano), "refusal", f"statement {file}: {printed}")
 
 
 def _entry(life, payment):
@@ -123,7 +135,7 @@ def _entry(life, payment):
 @action(2, when=is_running, writes=4, number=lambda life: range(len(life.statements)))
 def book_statement_again(life, number):
     only_if(number < len(life.statements))
-    life.clerk.write("statement", life.statements[number], "--write")
+    _book(life, life.statements[number])
 
 
 def _has_booked(life):
