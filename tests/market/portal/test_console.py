@@ -474,7 +474,9 @@ def test_an_auditor_checks_and_exports_and_no_route_lets_it_change_anything(cons
     auditor.post("/homes", data={"home": "home0001"})
     before = stored(console.portal)
     statuses = {path: auditor.get(path).status_code for path in addresses(console, "GET")}
-    assert {status for path, status in statuses.items() if path.startswith(("/console", "/homes"))} == {200}
+    own = {path: status for path, status in statuses.items() if path.startswith(("/console", "/homes"))}
+    refused = {path: status for path, status in own.items() if status != 200}
+    assert refused == {"/console/proposals/new/x": 403}  # the form that makes a proposal
     assert statuses[f"/money/proof/{console.day}"] == 200
     assert auditor.get(f"/money/day/{console.day}/check.json").json["verdict"]
     form = {"password": PASSWORD, "home": "home0001", "purpose": "trading"}
