@@ -1,4 +1,4 @@
-"""The made-up customers and readings of `whole_month.py`, and an independent check of what they are billed."""
+"""The made-up customers and readings of `whole_month.py`, and an independent check of their bills."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
