@@ -5,6 +5,7 @@ from pathlib import Path
 
 from babel.messages.extract import extract_from_dir
 
+import market.corrections
 import market.home_app.page
 import market.office
 import market.portal
@@ -50,7 +51,8 @@ def needs_translation(sentence):
 
 
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
-    folders = [Path(each.__file__).parent for each in (market.portal, market.home_app.page, market.office)]
+    packages = (market.portal, market.home_app.page, market.office, market.corrections)
+    folders = [Path(each.__file__).parent for each in packages]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
     sentences = {each for each in sentences if needs_translation(each)}
     sentences |= sentences_of_messages() | descriptions_of_fields()
