@@ -49,6 +49,7 @@ EXTRAS = {
     "market/portal/": "portal",
     "market/service/computing/cluster.py": "cluster",
     "market/service/computing/tls_errors.py": "cluster",
+    "market/users/": "portal",
     "market/": "market",
     "wattloom/databases.py": "identity",
     "wattloom/lock_waits.py": "identity",
