@@ -1,5 +1,6 @@
 """What must be true after each step. A check's name is the `kind` of its `Fault`."""
 
+import re
 from collections import Counter
 
 from market.billing.home_tariffs import choice_on
@@ -135,7 +136,18 @@ def control_sums(life):
         and life.is_news("sums", (len(life.documents), booked, life.market.folder))
     ):
         printed = life.market.run("bookkeeping", "--month", f"{life.today:%Y-%m}")
-        require(not printed.exit_code, "control_sums", printed)
+        require(not printed.exit_code or _awaits_credit(life, printed.stderr), "control_sums", printed)
+
+
+def _awaits_credit(life, warnings):
+    """Tell whether the only difference is in returned debits that a used-up credit keeps off the ledger."""
+    if re.findall(r"(\w+): the control sum differs", warnings) != ["ledger"]:
+        return False
+    numbers = re.findall(r"another amount for invoice (\d+)", warnings)
+    homes = {life.documents[int(number)].home for number in numbers}
+    returned = {life.bank.owners[each.iban] for each in life.bank.payments if each.kind == "return"}
+    free_nano = [life.market.service.account(home).free_nano for home in homes]
+    return bool(homes) and homes <= returned and not any(free_nano)
 
 
 def amounts(life):
