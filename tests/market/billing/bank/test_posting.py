@@ -7,16 +7,17 @@ import shutil
 import pytest
 
 from chaincode.api.errors import UnknownFunction
-from market.billing.bank import posting
+from market.billing.bank import partner_payments, posting
 from market.billing.bank.collection import Collection, record_received, take_out
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.next_files import read_invoices
 from market.billing.bank.posting import COUNTED, Debt, LedgerTally, unpaid_on_ledger
+from market.billing.bank.waiting_payments import doubt_waiting, read_waiting
 from market.billing.invoicing.numbering import Gap, InvoicesHeld, write_gap
 from market.office.bank.service import catch_up
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from network.client import ClientError
-from tests.market.billing.bank.claims import claim_of
+from tests.market.billing.bank.claims import book_by_hand, claim_of
 from tests.market.billing.bank.office import ACCOUNTS, TODAY, Office, collected, empty, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
 from tests.market.billing.refusing import Refusing
@@ -256,3 +257,21 @@ async def test_the_ledgers_unpaid_part_of_an_invoice_is_neither_negative_nor_abo
     unpaid_nano = unpaid_on_ledger(office.folder)
     assert unpaid_nano(4, False) == 4_000 * NANO_PER_CENT
     assert unpaid_nano(6, False) == 0
+
+
+@pytest.mark.parametrize(("moved_cents", "ledger_cents"), [(600, 500), (1_500, 1_000), (-300, 0)])
+def test_a_partners_payment_counts_without_vat_and_only_up_to_its_statement(moved_cents, ledger_cents):
+    statement = {"partner": "north", "reference": "2026-03/east/north", "cents": 1_000}
+    claim = claim_of(1_200, head={"special": {"statement": statement}})
+    book_by_hand(claim, moved_cents)
+    assert partner_payments.paid_nano(claim) == ledger_cents * NANO_PER_CENT
+
+
+@pytest.mark.parametrize("is_copy_newer", [True, False])
+async def test_a_restores_doubt_reaches_to_the_last_document_of_folder_and_copy(
+    office, sample, tmp_path, is_copy_newer
+):
+    copy = shutil.copytree(office.folder, tmp_path / "copy")
+    issue(copy if is_copy_newer else office.folder, sample, 6, "tom", 100, 0)
+    doubt_waiting(office.folder, copy, also={4})
+    assert read_waiting(office.folder).known_until == {"4": 6}
